@@ -17,11 +17,13 @@ use tidemill_types::ErrorCode;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Response, Status};
 
-use super::{fence, info, lac, list, not_too_many, recovery_add};
+use super::{fence, info, invalid_field, lac, list, not_too_many, recovery_add};
 use crate::shared::Core;
 
 /// The delay that is named when the control queue is full, ms.
 const RETRY_MS: u64 = 50;
+/// The most padding that a ping returns.
+const MAX_PADDING_BYTES: usize = 64 << 10;
 
 /// Everything that must not wait behind adds.
 #[derive(Clone, Debug)]
@@ -69,7 +71,6 @@ impl BookieControl for ControlService {
     ) -> Result<Response<RecoveryAddResponse>, Status> {
         let _place = self.place()?;
         let r = request.into_inner();
-        self.core.count_add_of_others();
         let codes = match self.core.gate(r.identity.as_ref()) {
             Ok(serving) => recovery_add::run(&self.core, &serving, r.entries).await,
             Err(code) => vec![code; r.entries.len()],
@@ -159,7 +160,11 @@ impl BookieControl for ControlService {
     }
 
     async fn ping(&self, request: Request<PingRequest>) -> Result<Response<PingResponse>, Status> {
-        let code = self.core.gate(request.into_inner().identity.as_ref()).err().unwrap_or(Code::Ok);
-        Ok(Response::new(PingResponse { code: code.into() }))
+        let PingRequest { identity, padding } = request.into_inner();
+        if padding.len() > MAX_PADDING_BYTES {
+            return Err(invalid_field("padding", "at most 64 KiB"));
+        }
+        let code = self.core.gate(identity.as_ref()).err().unwrap_or(Code::Ok);
+        Ok(Response::new(PingResponse { code: code.into(), padding }))
     }
 }

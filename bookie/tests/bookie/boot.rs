@@ -16,8 +16,20 @@ use crate::{
 };
 
 async fn ping(bookie: &Bookie, identity: tidemill_proto::bookie::Identity) -> Code {
-    let request = PingRequest { identity: Some(identity) };
+    let request = PingRequest { identity: Some(identity), padding: Vec::new() };
     bookie.control.clone().ping(request).await.unwrap().into_inner().code()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ping_returns_its_padding_up_to_a_limit() {
+    let (quorum, disks) = (Quorum::start().await, Disks::new(1));
+    let bookie = Bookie::start(config(&quorum, &disks)).await;
+    let mut control = bookie.control.clone();
+    let request = |bytes: usize| PingRequest { identity: None, padding: vec![7; bytes] };
+    assert_eq!(control.ping(request(65_536)).await.unwrap().into_inner().padding, vec![7; 65_536]);
+    assert_eq!(control.ping(request(65_537)).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+    drop(control);
+    bookie.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

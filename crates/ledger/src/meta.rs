@@ -84,7 +84,7 @@ pub struct BookieInfo {
     pub limbo_count: u32,
     /// It announced a restart (R28).
     pub restarting: bool,
-    /// It has a live session.
+    /// It has a live session, and its disk is not known to hang.
     pub live: bool,
     /// Free bytes, coarse.
     pub free_bytes: u64,
@@ -116,7 +116,7 @@ impl BookieTable {
                 state: m.state,
                 limbo_count: m.limbo_count,
                 restarting: m.restarting,
-                live: m.session.is_some(),
+                live: m.is_working(),
                 free_bytes: m.free_bytes,
             })
             .map(|b| (b.id, b))
@@ -144,7 +144,7 @@ impl BookieTable {
         self.preferred.get(&topic).map_or(&[], Vec::as_slice)
     }
 
-    /// The same bookies without anything that makes a repair wait for one of them: pools and nodes.
+    /// The same bookies without their pools and nodes, so that a repair does not wait for those.
     #[must_use]
     pub fn without_preferences(mut self) -> Self {
         self.preferred.clear();
@@ -152,9 +152,30 @@ impl BookieTable {
         self
     }
 
+    /// The same bookies without their zones, so that a repair does not wait for one.
+    #[must_use]
+    pub fn without_zones(mut self) -> Self {
+        self.bookies.values_mut().for_each(|bookie| bookie.zone.clear());
+        self
+    }
+
+    /// The same bookies as if these were live, so that a repair waits for them.
+    #[must_use]
+    pub fn with_live(mut self, ids: &[BookieId]) -> Self {
+        self.bookies.values_mut().for_each(|bookie| bookie.live |= ids.contains(&bookie.id));
+        self
+    }
+
     /// The same bookies, with one of them draining.
-    pub(crate) fn with_draining(mut self, id: BookieId) -> Self {
+    #[must_use]
+    pub fn with_draining(mut self, id: BookieId) -> Self {
         self.bookies.entry(id).and_modify(|bookie| bookie.state = BookieState::Draining);
+        self
+    }
+
+    /// The same bookies, with these ones not live.
+    pub(crate) fn with_down(mut self, ids: &[BookieId]) -> Self {
+        self.bookies.values_mut().for_each(|bookie| bookie.live &= !ids.contains(&bookie.id));
         self
     }
 
@@ -167,25 +188,6 @@ impl BookieTable {
     /// All bookies in order of uuid.
     pub fn iter(&self) -> impl Iterator<Item = &BookieInfo> {
         self.bookies.values()
-    }
-
-    /// Bookies that may take the place of others in `ensemble`, best first: `rw` with a live session, not in the
-    /// ensemble, in a zone that the members that stay do not use, then with more free bytes.
-    #[must_use]
-    pub fn spares(&self, ensemble: &[BookieId], failed: &[BookieId]) -> Vec<BookieInfo> {
-        let zones: Vec<&str> = ensemble
-            .iter()
-            .filter(|b| !failed.contains(b))
-            .filter_map(|b| self.get(*b))
-            .map(|b| b.zone.as_str())
-            .collect();
-        let mut out: Vec<BookieInfo> = self
-            .iter()
-            .filter(|b| b.state == BookieState::Rw && b.live && !ensemble.contains(&b.id))
-            .cloned()
-            .collect();
-        out.sort_by_key(|b| (zones.contains(&b.zone.as_str()), std::cmp::Reverse(b.free_bytes), b.id));
-        out
     }
 }
 

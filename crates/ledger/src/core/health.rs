@@ -45,6 +45,8 @@ pub enum Input {
     },
     /// Whether [`too_far_behind`] names it.
     TooFarBehind(bool),
+    /// Whether [`super::stalls::Stalls`] names it.
+    Stalled(bool),
 }
 
 /// Why its ledgers should change their ensembles.
@@ -64,6 +66,8 @@ pub enum Reason {
     Away,
     /// See [`too_far_behind`].
     Backlog,
+    /// It finishes no writes while its peers do.
+    Stalled,
 }
 
 /// The judgement.
@@ -116,7 +120,7 @@ pub struct Reach {
 
 impl Reach {
     /// A restarted bookie, or one whose connection broke, is connected again well within this time.
-    const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
+    pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 
     /// Counts a bookie. `away_for` is `None` if it has no session.
     pub fn count(&mut self, state: BookieState, away_for: Option<Duration>) {
@@ -156,6 +160,7 @@ pub struct Health {
     state: Option<BookieState>,
     restarting: bool,
     is_too_far_behind: bool,
+    is_stalled: bool,
 }
 
 impl Health {
@@ -172,6 +177,7 @@ impl Health {
             state: Some(BookieState::Rw),
             restarting: false,
             is_too_far_behind: false,
+            is_stalled: false,
         }
     }
 
@@ -204,6 +210,7 @@ impl Health {
                 self.restarting = restarting;
             }
             Input::TooFarBehind(is_behind) => self.is_too_far_behind = is_behind,
+            Input::Stalled(is_stalled) => self.is_stalled = is_stalled,
         }
     }
 
@@ -214,14 +221,18 @@ impl Health {
             Some(BookieState::Lost) => return Verdict::Change(Reason::Lost),
             Some(BookieState::Retired) | None => return Verdict::Change(Reason::Retired),
             Some(BookieState::Ro) => return Verdict::Change(Reason::ReadOnly),
-            Some(BookieState::Draining) => return Verdict::Change(Reason::Draining),
-            Some(BookieState::Rw | BookieState::Limbo) => {}
+            // A roll is no way around a stall, because a ledger without a confirmed record is not rolled.
+            Some(BookieState::Draining) if !self.is_stalled => return Verdict::Change(Reason::Draining),
+            Some(BookieState::Rw | BookieState::Limbo | BookieState::Draining) => {}
         }
         if self.is_too_far_behind {
             return Verdict::Change(Reason::Backlog);
         }
         if self.read_only {
             return Verdict::Change(Reason::ReadOnly);
+        }
+        if self.is_stalled {
+            return Verdict::Change(Reason::Stalled);
         }
         if let Some(since) = self.away_since {
             let delay = if self.restarting { self.config.restart_delay } else { self.config.change_delay };
@@ -317,6 +328,18 @@ mod tests {
         assert_eq!(h.verdict(at(2_000)), Verdict::Healthy);
         h.step(Input::TooFarBehind(true), at(2_000));
         assert_eq!(h.verdict(at(2_000)), Verdict::Change(Reason::Backlog));
+    }
+
+    #[test]
+    fn a_stalled_bookie_is_replaced_even_while_it_drains_or_reconnects() {
+        let mut h = connected();
+        h.step(Input::Stalled(true), at(20));
+        h.step(Input::Disconnected, at(20));
+        assert_eq!(h.verdict(at(30)), Verdict::Change(Reason::Stalled));
+        h.step(Input::Member { state: Some(BookieState::Draining), restarting: false }, at(30));
+        assert_eq!(h.verdict(at(30)), Verdict::Change(Reason::Stalled));
+        h.step(Input::Stalled(false), at(40));
+        assert_eq!(h.verdict(at(40)), Verdict::Change(Reason::Draining));
     }
 
     #[test]

@@ -8,12 +8,14 @@ pub mod explicit_lac;
 pub mod forced;
 pub mod health;
 pub mod lac;
+pub mod path;
 pub mod ranges;
 pub mod read;
 pub mod recovery;
 pub mod repair;
 pub mod rules;
 pub mod spare;
+pub mod stalls;
 pub mod streams;
 pub mod writer;
 

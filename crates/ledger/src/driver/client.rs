@@ -7,20 +7,21 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture};
 use tidemill_runtime::{defaults, world};
-use tidemill_types::{BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord, Replication};
 use tokio_util::sync::DropGuard;
 
 use super::{
     Holds, LedgerReader, LedgerWriter, Recovered, Surveyor, explicit_lac, forced, headroom, judge, members,
-    recover, shared::Shared, writer::WriterShared,
+    probe, recover, shared::Shared, writer::WriterShared,
 };
 use crate::{
-    BookieInfo, LedgerMeta, RecoverError, TrafficMeter,
+    BookieInfo, BookieTable, LedgerMeta, RecoverError, TrafficMeter,
     core::{
         FenceAnswer, Unknown,
         forced::{Refusal, Remains},
         health::Reach,
         lac::{LacRead, LacUnknown},
+        path::Path,
     },
     transport::{DiskSpace, GrpcTransport, Transport},
 };
@@ -215,12 +216,43 @@ impl LedgerClient {
     /// nothing is written.
     #[must_use]
     pub fn reach(&self) -> Reach {
+        self.reach_without(&[])
+    }
+
+    /// As [`Self::reach`], if these bookies were unreachable too.
+    #[must_use]
+    pub fn reach_without(&self, unusable: &[BookieId]) -> Reach {
         let (table, mut reach) = (self.shared.table(), Reach::default());
         for bookie in table.iter().filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired)) {
             let away_for = bookie.live.then(|| self.shared.link(bookie.id).away_for(self.shared.now()));
-            reach.count(bookie.state, away_for);
+            let is_unusable = unusable.contains(&bookie.id);
+            reach.count(bookie.state, away_for.map(|time| if is_unusable { Duration::MAX } else { time }));
         }
         reach
+    }
+
+    /// The bookies for which a write of this process has waited for 10 seconds or more.
+    #[must_use]
+    pub fn overdue_bookies(&self) -> Vec<BookieId> {
+        self.shared.stalls.lock().overdue()
+    }
+
+    /// The bookies that do not finish the writes of this process, although their peers do.
+    #[must_use]
+    pub fn stalled_bookies(&self) -> Vec<BookieId> {
+        self.shared.stalls.lock().failing()
+    }
+
+    /// Probes the network path to a bookie with echo requests of these sizes, such as [`crate::core::path::FULL_PROBE`].
+    pub fn probe(&self, bookie: BookieId, sizes: &'static [usize], timeout: Duration) -> BoxFuture<'_, Path> {
+        Box::pin(probe::run(&self.shared, bookie, sizes, timeout))
+    }
+
+    /// The table from which to place a new ledger. A bookie that is stalled for this process is not live in it, unless the others
+    /// are fewer than an ack quorum. Neither is one that was stalled recently, if the others suffice for all replicas.
+    #[must_use]
+    pub fn without_stalled(&self, table: Arc<BookieTable>, wanted: Replication) -> Arc<BookieTable> {
+        self.shared.without_stalled(table, wanted)
     }
 
     /// Whether this bookie is read-only, and can still be used for [essential](LedgerWriter::make_essential) entries.

@@ -35,7 +35,7 @@ async fn send(shared: Arc<Shared>, bookie: BookieId, mut list: Vec<Waiting>) {
         let rest = list.split_off(list.len().min(MAX_CALL));
         let ledgers = list.iter().map(|(l, _)| *l).collect();
         let call = shared.transport.fence(target.clone(), ledgers);
-        let answers = shared.response(bookie, call).await;
+        let answers = shared.synced_response(bookie, call).await;
         for (n, (_, tx)) in list.into_iter().enumerate() {
             let answer = match &answers {
                 Some(a) => a.get(n).copied().unwrap_or(FenceAnswer::Unknown(Unknown::Refused)),

@@ -8,7 +8,7 @@ use std::{
 use tidemill_types::{BookieId, BookieState};
 use tokio_util::sync::CancellationToken;
 
-use super::{shared::Shared, writer::WriterShared};
+use super::{shared::Shared, stalls::Sampler, writer::WriterShared};
 use crate::{
     BookieInfo, BookieTable,
     core::{
@@ -22,6 +22,7 @@ const TICK: Duration = Duration::from_millis(250);
 pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
     let Some(mut tables) = shared.upgrade().map(|s| s.meta.bookies()) else { return };
     let mut is_calm = false;
+    let mut sampler = Sampler::default();
     loop {
         let Some(s) = shared.upgrade() else { return };
         // An add that is sent or a connection that breaks during a rest is not overdue before its end.
@@ -33,6 +34,7 @@ pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
             () = stop.cancelled() => return,
         }
         tables.mark_unchanged();
+        sampler.sample(&s);
         is_calm = judge(&s);
         release_memory(&s);
     }
@@ -85,6 +87,9 @@ fn judge(s: &Arc<Shared>) -> bool {
         return is_calm;
     }
     let failed: Vec<BookieId> = change.iter().map(|(b, _)| *b).collect();
+    let mut unwanted = s.stalls.lock().avoided();
+    unwanted.retain(|b| !failed.contains(b));
+    unwanted.extend(&failed);
     for w in s.writers() {
         let members = w.members();
         let mine: Vec<BookieId> = change
@@ -100,7 +105,11 @@ fn judge(s: &Arc<Shared>) -> bool {
         };
         if !mine.is_empty() {
             let record = w.inner.lock().core.record().clone();
-            let (leaving, spares) = table.replacements(&record, &members, &mine, &failed);
+            let (mut leaving, mut spares) = table.replacements(&record, &members, &mine, &unwanted);
+            // A bookie that was stalled recently is better than no spare.
+            if spares.len() < mine.len() && unwanted.len() > failed.len() {
+                (leaving, spares) = table.replacements(&record, &members, &mine, &failed);
+            }
             if spares.is_empty() || !mine.iter().all(can_wait) {
                 w.step(Input::Replace { failed: &leaving, spares: &spares });
             }

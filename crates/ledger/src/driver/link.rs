@@ -124,6 +124,8 @@ pub(crate) struct Link {
     health: Mutex<Health>,
     /// Bytes that the ack quorum has confirmed and this bookie has not, over all writers.
     pub(crate) backlog: AtomicU64,
+    /// Counts the messages in which the bookie has confirmed an add.
+    pub(crate) confirmations: AtomicU64,
     /// Ends its task.
     pub(crate) stop: CancellationToken,
 }
@@ -144,6 +146,7 @@ impl Link {
             wakes: (0..streams).map(|_| Notify::new()).collect(),
             health: Mutex::new(Health::new(shared.health_config(), shared.now())),
             backlog: AtomicU64::new(0),
+            confirmations: AtomicU64::new(0),
             stop: shared.stop.child_token(),
         }
     }
@@ -259,6 +262,11 @@ impl Link {
                 into.push((sent, ack.answer));
             }
         }
+    }
+
+    /// The number of adds that it has ever queued.
+    pub(crate) fn adds(&self) -> u64 {
+        self.state.lock().next_number
     }
 
     /// Whether every add has been answered.

@@ -3,7 +3,7 @@
 //! The first stream decides the bookie's health. If any stream breaks, all are closed, and the writers send everything again.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -224,6 +224,9 @@ async fn receive(
             if let Some(w) = s.writer(group[0].0.ledger) {
                 deliver(&w, link, group);
             }
+        }
+        if batch.iter().any(|(_, a)| *a == AddAnswer::Ok) {
+            link.confirmations.fetch_add(1, Ordering::Relaxed);
         }
         if batch.iter().any(|(sent, a)| *a == AddAnswer::Ok && !sent.essential) {
             link.hear(health::Input::Accepted, now);

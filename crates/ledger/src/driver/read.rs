@@ -215,9 +215,9 @@ impl LedgerReader {
                 Some(Verdict::Away(_) | Verdict::Change(Reason::Away | Reason::OtherIdentity | Reason::Lost))
             );
             let local = self.shared.locality(*b) == Locality::SameZone;
-            let stalled = local
-                && (verdict == Some(Verdict::Change(Reason::Backlog))
-                    || self.shared.stalled.contains(*b, self.shared.now()));
+            let stalled = verdict == Some(Verdict::Change(Reason::Stalled))
+                || (local && verdict == Some(Verdict::Change(Reason::Backlog)))
+                || self.shared.stalled.contains(*b, self.shared.now());
             (!known, !well, stalled, !local)
         });
         out

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_types::{
-    BookieId, Entry, EntryId, LedgerId, LedgerRecord, LedgerState, meta::CloseLedger, quorum,
+    BookieId, Entry, EntryId, LedgerId, LedgerRecord, LedgerState, Replication, meta::CloseLedger, quorum,
 };
 
 use super::{LedgerReader, copies::Copies, fences::Fences, shared::Shared, write_backs::WriteBacks};
@@ -125,7 +125,9 @@ pub(crate) async fn recover(
                     writes.entry((bookie, index, attempt)).or_default().push(entry);
                 }
                 Output::NeedSpare { index, bookie, attempt, ensemble } => {
-                    let table = shared.table();
+                    let copies = u8::try_from(ensemble.len()).unwrap_or(u8::MAX);
+                    let wanted = Replication { copies, ack_quorum: ack_quorum(frozen.as_ref()) };
+                    let table = shared.without_stalled(shared.table(), wanted);
                     let spares = match &frozen {
                         Some(record) => table.spares_for(record, &ensemble, &[bookie]),
                         None => table.spares(&ensemble, &[bookie]),
@@ -158,7 +160,7 @@ pub(crate) async fn recover(
             }
         }
         for ((bookie, index, attempt), entries) in writes {
-            calls.push(write(shared, (bookie, index), attempt, entries));
+            calls.push(write(shared, (bookie, index), attempt, entries, ack_quorum(frozen.as_ref())));
         }
         if out.is_empty() {
             let Some(inputs) = calls.next().await else {
@@ -170,6 +172,10 @@ pub(crate) async fn recover(
             }
         }
     }
+}
+
+fn ack_quorum(record: Option<&LedgerRecord>) -> u8 {
+    record.map_or(u8::MAX, |record| record.ack_quorum)
 }
 
 fn abort(core: &RecoveryCore, ledger: LedgerId, record: Option<&LedgerRecord>, why: Abort) -> RecoverError {
@@ -334,6 +340,7 @@ fn write(
     (bookie, index): (BookieId, u8),
     attempt: u32,
     entries: Vec<Entry>,
+    ack_quorum: u8,
 ) -> BoxFuture<'static, Vec<Input>> {
     let shared = shared.clone();
     async move {
@@ -350,7 +357,13 @@ fn write(
                 .count()
                 .max(1);
             let (now, later) = rest.split_at(n);
-            let answers = write_batch(&shared, bookie, now).await;
+            let answers = tokio::select! {
+                biased;
+                answers = write_batch(&shared, bookie, now) => answers,
+                () = found_dispensable(&shared, bookie, ack_quorum) => {
+                    vec![AddAnswer::Unknown(Unknown::TimedOut); now.len()]
+                }
+            };
             for (e, answer) in now.iter().zip(answers) {
                 inputs.push(Input::Written { index, attempt, entry: e.header().entry, answer });
             }
@@ -359,6 +372,16 @@ fn write(
         inputs
     }
     .boxed()
+}
+
+/// Returns once waiting for `bookie` is pointless. Otherwise each takeover would wait for a hung disk until the silence timeout.
+async fn found_dispensable(shared: &Shared, bookie: BookieId, ack_quorum: u8) {
+    loop {
+        tokio::time::sleep(shared.config.add_timeout).await;
+        if shared.is_dispensable(bookie, ack_quorum) {
+            return;
+        }
+    }
 }
 
 async fn write_batch(shared: &Arc<Shared>, bookie: BookieId, entries: &[Entry]) -> Vec<AddAnswer> {

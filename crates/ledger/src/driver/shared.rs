@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{
     BookieTable, LedgerMeta, Locality, Traffic,
-    core::health::{HealthConfig, Verdict},
+    core::{
+        health::{HealthConfig, Verdict},
+        stalls::Stalls,
+    },
     traffic::BookieMeter,
     transport::{Target, Transport},
 };
@@ -44,6 +47,8 @@ pub(crate) struct Shared {
     pub(crate) duplicates: DuplicateBudget,
     pub(crate) last_responses: LastResponses,
     pub(crate) stalled: StalledBookies,
+    /// The progress of writes. No other lock is taken while this one is held.
+    pub(crate) stalls: Mutex<Stalls>,
     pub(crate) headroom: Headroom,
     start: Instant,
 }
@@ -71,6 +76,7 @@ impl Shared {
             duplicates: DuplicateBudget::default(),
             last_responses: LastResponses::default(),
             stalled: StalledBookies::default(),
+            stalls: Mutex::default(),
             headroom: Headroom::default(),
             start: Instant::now(),
         })

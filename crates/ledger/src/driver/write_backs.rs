@@ -65,7 +65,7 @@ async fn send(shared: Arc<Shared>, bookie: BookieId, mut list: Vec<Element>) {
         let bytes = list.iter().flat_map(|e| e.entries.iter().map(|e| e.bytes().clone())).collect();
         shared.meter(Traffic::Recovery, bookie).add(list.iter().map(Element::bytes).sum());
         let call = shared.transport.recovery_add(target.clone(), bytes);
-        let answers = shared.response(bookie, call).await;
+        let answers = shared.synced_response(bookie, call).await;
         let mut answers = answers.map(Vec::into_iter);
         for element in list {
             let each = element.entries.iter().map(|_| match &mut answers {

@@ -5,12 +5,13 @@ mod codes;
 mod control;
 mod crowd;
 mod data;
+mod echo;
 mod runs;
 
 use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
-use futures::{FutureExt, future::BoxFuture};
+use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
 use parking_lot::Mutex;
 use tidemill_proto::{
     bookie::{
@@ -201,6 +202,13 @@ impl Transport for GrpcTransport {
             Ok(client) => control::disk_space(client, target).boxed(),
             Err(_) => futures::future::ready(None).boxed(),
         }
+    }
+
+    fn echo(&self, target: Target, sizes: &'static [usize]) -> BoxStream<'static, ()> {
+        let Ok(endpoint) = endpoint(&target) else { return Box::pin(futures::stream::empty()) };
+        // A lost packet blocks its whole connection, and must not teach the other connections to wait longer.
+        let dialer = net::Dialer::to(tidemill_types::role::Role::Bookie);
+        echo::run(dialer.lazy_patient(&endpoint, &net::Patience::default()), &target, sizes)
     }
 
     fn retain_connections(&self, is_needed: &dyn Fn(BookieId) -> bool) {

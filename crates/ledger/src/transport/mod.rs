@@ -112,6 +112,8 @@ pub struct DiskSpace {
     pub spare_headroom_bytes: u64,
     /// The segments whose metadata is damaged and not repaired. An older bookie reports 0.
     pub damaged_segments: u64,
+    /// Whether a disk has stalled and has not recovered yet. An older bookie reports `false`.
+    pub is_stalled: bool,
 }
 
 /// Why there is no stream. Always an unknown.
@@ -183,6 +185,12 @@ pub trait Transport: Send + Sync + 'static {
     /// The bookie's disk space, or `None` if it does not report any.
     fn disk_space(&self, _target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// Sends echo requests with these many bytes of padding, each after the previous response, on a connection of their own. The
+    /// stream has an item for each response, and ends at the first failure. A transport without packets loses none.
+    fn echo(&self, _target: Target, sizes: &'static [usize]) -> BoxStream<'static, ()> {
+        Box::pin(futures::stream::iter(std::iter::repeat_n((), sizes.len())))
     }
 
     /// Closes the connections to all other bookies, once their requests have finished.

@@ -92,7 +92,7 @@ impl Owner {
         replication: Replication,
         essential: bool,
     ) -> Result<LedgerRecord, Stop> {
-        let table = self.ctx.meta.bookies().borrow().clone();
+        let table = self.bookies(replication);
         let hint = self.hint();
         let ensemble =
             choose_ensemble(&members(&table), replication, &[], hint, true, table.preferred(self.id.topic))
@@ -112,6 +112,12 @@ impl Owner {
             Ok(Err(r)) => Err(Stop::from(r)),
             Err(e) => Err(Stop::from(e)),
         }
+    }
+
+    /// The bookies from which a new ledger is placed. Whatever decides on a roll must use the same, or the rolls would never end.
+    fn bookies(&self, wanted: Replication) -> Arc<BookieTable> {
+        let table = self.ctx.meta.bookies().borrow().clone();
+        self.ctx.ledgers.without_stalled(table, wanted)
     }
 
     /// Spreads the ledgers of different partitions over the bookies.
@@ -145,14 +151,14 @@ impl Owner {
 
     /// How many replicas a new ledger would get now. 0 if too few bookies are writable, for example because their disks are full.
     pub(super) fn available_replicas(&self, wanted: Replication) -> usize {
-        let members = members(&self.ctx.meta.bookies().borrow());
+        let members = members(&self.bookies(wanted));
         choose_ensemble(&members, wanted, &[], 0, true, &[]).map_or(0, |ensemble| ensemble.len())
     }
 
     /// Whether a new ledger would be placed better than this writer's, with no fewer working replicas. Nodes count first, then the
     /// topic's pools, then zones.
     pub(super) fn could_improve_placement(&self, writer: &LedgerWriter, wanted: Replication) -> bool {
-        let table = self.ctx.meta.bookies().borrow().clone();
+        let table = self.bookies(wanted);
         let preferred = table.preferred(self.id.topic);
         let record = writer.record();
         let Some(current) = record.last_fragment().map(|f| &f.ensemble) else { return false };

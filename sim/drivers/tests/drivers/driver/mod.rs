@@ -14,6 +14,7 @@ mod closing;
 mod fake;
 mod reading;
 mod recovering;
+mod stalls;
 mod streams;
 mod wire;
 mod wire_many;

@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) no_fences: bool,
     /// So do reads.
     pub(super) no_reads: bool,
+    /// Recovery adds get no answer.
+    pub(super) no_recovery_adds: bool,
     /// How long a read takes.
     pub(super) read_delay: Duration,
     /// How long each add takes.
@@ -91,6 +93,10 @@ impl FakeBookie {
 
     pub(crate) fn lose_reads(&self) {
         self.state.lock().no_reads = true;
+    }
+
+    pub(crate) fn hang_recovery_adds(&self) {
+        self.state.lock().no_recovery_adds = true;
     }
 
     pub(crate) fn delay_reads(&self, delay: Duration) {

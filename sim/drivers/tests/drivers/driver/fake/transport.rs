@@ -132,6 +132,9 @@ impl Transport for FakeTransport {
             if !b.answers().await {
                 return vec![AddAnswer::Unknown(Unknown::Closed); entries.len()];
             }
+            if b.state.lock().no_recovery_adds {
+                std::future::pending::<()>().await;
+            }
             let mut s = b.state.lock();
             entries
                 .into_iter()
