@@ -1,5 +1,7 @@
 //! Finds out whether this broker can serve while it reaches only a part of the cluster (docs/protocol/metadata.md).
 
+mod blame;
+mod paths;
 mod status;
 mod verdict;
 
@@ -19,7 +21,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use self::verdict::{Tracker, Verdict};
+use self::{
+    paths::{PATH_INTERVAL, Paths},
+    verdict::{Tracker, Verdict},
+};
 pub(crate) use self::{status::STATUS_TAG, verdict::State};
 use crate::{
     common::Common,
@@ -53,6 +58,7 @@ pub(crate) struct Availability {
     is_isolated: AtomicBool,
     lacks_bookies: AtomicBool,
     lacks_peers: AtomicBool,
+    is_stalled: AtomicBool,
     /// The addresses of the brokers that are reached only through another one.
     relayed: Mutex<Vec<String>>,
 }
@@ -68,6 +74,10 @@ pub(crate) async fn run(availability: Arc<Availability>) {
             .first_after(CHECK_INTERVAL)
             .every(CHECK_INTERVAL)
             .run(|| async { this.check_bookies() }),
+        tasks
+            .task("bookie probes")
+            .first_after(PATH_INTERVAL)
+            .run_with((this, Paths::default()), |(this, paths)| Box::pin(this.check_paths(paths))),
         tasks
             .task("broker connections")
             .first_after(PROBE_INTERVAL)
@@ -87,6 +97,7 @@ impl Availability {
             is_isolated: AtomicBool::new(false),
             lacks_bookies: AtomicBool::new(false),
             lacks_peers: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             relayed: Mutex::default(),
             node,
             metadata,
@@ -116,6 +127,11 @@ impl Availability {
         self.lacks_bookies.load(Ordering::Relaxed)
     }
 
+    /// Whether it has its connections to the bookies, but cannot finish writes that other brokers can.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::Relaxed)
+    }
+
     /// The addresses of the brokers that are reached only through another one.
     pub(crate) fn relayed(&self) -> Vec<String> {
         self.relayed.lock().clone()
@@ -128,7 +144,8 @@ impl Availability {
             reach.prevents_writes(table.topics().map(|topic| topic.config.replication.ack_quorum))
         };
         self.lacks_bookies.store(lacks_bookies, Ordering::Relaxed);
-        self.ownership.set_can_write(!lacks_bookies && !self.lacks_peers.load(Ordering::Relaxed));
+        let lacks_peers = self.lacks_peers.load(Ordering::Relaxed);
+        self.ownership.set_can_write(!lacks_bookies && !lacks_peers && !self.is_stalled());
         self.node.metrics().unreachable_bookies.set(i64::try_from(reach.unreachable).unwrap_or(i64::MAX));
     }
 
@@ -177,6 +194,8 @@ impl Availability {
             Verdict::SERVING
         } else if self.lacks_peers.load(Ordering::Relaxed) {
             Verdict::WITHOUT_PEERS
+        } else if self.is_stalled() {
+            Verdict::STALLED
         } else if self.lacks_bookies() {
             Verdict::without_bookies(&self.ask_peers().await)
         } else {

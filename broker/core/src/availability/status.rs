@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use tidemill_types::{ErrorCode, MemberId, MemberRole};
+use tidemill_types::{BookieId, ErrorCode, MemberId, MemberRole};
 
 use super::{Availability, verdict::Peer};
 use crate::{
@@ -21,6 +21,8 @@ use crate::{
 pub(crate) const STATUS_TAG: u8 = 120;
 /// The timeout of a request to another broker, which responds from memory.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The timeout of a request that makes another broker probe bookies. It leaves time for retransmissions.
+const PROBES_TIMEOUT: Duration = Duration::from_secs(4);
 /// A broker asks at most this many others, so that an outage of the quorum causes little traffic in a large cluster.
 const MAX_PEERS: usize = 8;
 /// A health check asks at most this many brokers that have no session.
@@ -46,6 +48,11 @@ declare_requests! {
     AskStatus(sender: MemberId) -> Status
     where tag = [0], target = AnyBroker, level = 0, repeatable = true
     { Ok(availability.status(sender)) }
+
+    /// Asks which of these bookies a broker can use promptly.
+    ProbeBookies(bookies: Vec<BookieId>) -> Vec<BookieId>
+    where tag = [1], target = AnyBroker, level = 0, repeatable = true
+    { availability.prompt_bookies(&bookies).await }
 }
 
 impl Availability {
@@ -95,6 +102,27 @@ impl Availability {
         join_all(peers.iter().map(|peer| self.ask(peer))).await.into_iter().map(classify).collect()
     }
 
+    /// Those of `bookies` that any of `peers` can use promptly. `None` if no peer responds, as those of older versions never do.
+    pub(super) async fn ask_working_bookies(
+        &self,
+        peers: &[String],
+        bookies: &[BookieId],
+    ) -> Option<Vec<BookieId>> {
+        let ctx = RequestContext::system(Deadline::within(PROBES_TIMEOUT));
+        let mut requests = Vec::new();
+        for peer in peers {
+            requests.push(self.router.send(&ctx, peer, Scoped((), ProbeBookies(bookies.to_vec()))));
+        }
+        let mut working: Option<Vec<BookieId>> = None;
+        for response in join_all(requests).await {
+            match response {
+                Ok(prompt) => working.get_or_insert_default().extend(prompt),
+                Err(error) => tracing::debug!(%error, "cannot ask another broker to probe bookies"),
+            }
+        }
+        working
+    }
+
     /// The names of the other brokers that run without a session and refuse their clients. One that does not respond cannot be
     /// told from one that has stopped.
     pub(crate) async fn isolated_brokers(&self) -> Vec<String> {
@@ -132,5 +160,13 @@ mod tests {
         let status = response::<AskStatus>(&[&[1][..], &id, &[1, 0, 0, 9, 1]].concat());
         assert_eq!((status.member, status.revision), (sender, 9));
         assert!(status.has_session && !status.can_write && !status.is_isolated && status.knows_sender);
+    }
+
+    #[test]
+    fn the_request_for_probes_and_its_response_keep_their_bytes() {
+        let bookie = MemberId(uuid::Uuid::from_bytes([7; 16]));
+        let id = postcard::to_stdvec(&bookie).unwrap();
+        assert_eq!(bytes(ProbeBookies(vec![bookie])), [&[1, 120, 1, 1][..], &id].concat());
+        assert_eq!(response::<ProbeBookies>(&[&[1, 1][..], &id].concat()), [bookie]);
     }
 }

@@ -8,6 +8,8 @@ pub(crate) enum State {
     Serving,
     /// It cannot reach the bookies, and others have its partitions. It still forwards requests, but is not ready.
     WithoutBookies,
+    /// Its writes to the bookies do not finish, and others have its partitions. It still forwards requests, but is not ready.
+    Stalled,
     /// It cannot reach the quorum, and others have or will have its partitions. It refuses requests.
     WithoutQuorum,
     /// It cannot reach the other brokers, which have its partitions. It refuses requests.
@@ -21,6 +23,9 @@ impl State {
             Self::Serving => None,
             Self::WithoutBookies => {
                 Some("it cannot reach enough bookies, so other brokers serve its partitions")
+            }
+            Self::Stalled => {
+                Some("its writes to the bookies do not finish, so other brokers serve its partitions")
             }
             Self::WithoutQuorum => {
                 Some("it is cut off from the metadata quorum and no longer knows who owns which partition")
@@ -61,6 +66,8 @@ impl Verdict {
     pub(super) const SERVING: Self = Self { state: State::Serving, rounds: 1 };
     /// The quorum's leader has already waited before it moved the partitions.
     pub(super) const WITHOUT_PEERS: Self = Self { state: State::WithoutPeers, rounds: 1 };
+    /// A stall has already lasted for several rounds of probes.
+    pub(super) const STALLED: Self = Self { state: State::Stalled, rounds: 1 };
     /// A broker that reaches the quorum opens a new session before the second round.
     const EXPIRED: Self = Self { state: State::WithoutQuorum, rounds: 2 };
 

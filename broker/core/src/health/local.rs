@@ -12,6 +12,7 @@ use crate::{access::RequestContext, availability::State, error::RequestError};
 
 pub(super) const BROKER_ISOLATED: &str = "BrokerIsolated";
 const BOOKIES_UNREACHABLE: &str = "BookiesUnreachable";
+const BROKER_STALLED: &str = "BrokerStalled";
 
 impl Diagnostics {
     /// Causes come before their effects.
@@ -19,7 +20,11 @@ impl Diagnostics {
         let mut findings = Vec::new();
         let state = self.availability.state();
         if let Some(why) = state.problem() {
-            let reason = if state.is_isolated() { BROKER_ISOLATED } else { BOOKIES_UNREACHABLE };
+            let reason = match state {
+                State::Stalled => BROKER_STALLED,
+                _ if state.is_isolated() => BROKER_ISOLATED,
+                _ => BOOKIES_UNREACHABLE,
+            };
             findings.push(Finding::new(reason, Subject::ThisBroker, format!("is not ready: {why}")));
         }
         findings.extend(self.bucket_findings());
@@ -40,6 +45,22 @@ impl Diagnostics {
         });
         let table = self.metadata.mirror().table();
         failures.iter().filter(|f| is_in_use(&table, f.partition.topic)).map(of_log).collect()
+    }
+
+    /// Leaves out what has a known cause: a bookie that the quorum does not count as working, and a stall of this broker.
+    fn bookies_without_progress(&self) -> Vec<Finding> {
+        if self.availability.is_stalled() {
+            return Vec::new();
+        }
+        let stalled = self.ownership.logs().ledgers.stalled_bookies();
+        let table = self.metadata.mirror().table();
+        let mut findings = Vec::new();
+        for bookie in stalled.into_iter().filter_map(|id| table.member(id)).filter(|m| m.is_working()) {
+            let text =
+                format!("gets no writes confirmed by bookie {}, while other bookies work", bookie.name);
+            findings.push(Finding::new("BookieStalled", Subject::ThisBroker, text));
+        }
+        findings
     }
 
     /// What is normal for a moment, and a failure if it lasts.
@@ -63,6 +84,11 @@ impl Diagnostics {
                 "cannot reach enough bookies",
             ));
         }
+        if self.availability.is_stalled() && self.availability.state() != State::Stalled {
+            let text = "cannot finish its writes to the bookies";
+            suspects.push(Finding::new(BROKER_STALLED, Subject::ThisBroker, text));
+        }
+        suspects.extend(self.bookies_without_progress());
         for address in self.availability.relayed() {
             let text = format!("reaches the broker at {address} only through another broker");
             suspects.push(Finding::new("BrokerUnreachable", Subject::ThisBroker, text));
