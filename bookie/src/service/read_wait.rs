@@ -1,8 +1,8 @@
 //! How a read waits for memory and for the disk: until its caller has gone, or until it is time to return what it has.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
-use tidemill_runtime::{bulk, work};
+use tidemill_runtime::{bulk, work, world};
 use tidemill_storage::Engine;
 use tidemill_types::LedgerId;
 use tokio::{
@@ -55,6 +55,12 @@ impl<'a, T: Send + 'static> Wait<'a, T> {
         read: impl FnOnce(&Engine, &dyn Fn() -> bool) -> R + Send + 'static,
     ) -> Option<R> {
         let _turn = self.bound(core.read_turns.wait(disk, self.is_bulk)).await?;
+        // A real disk blocks the thread below instead.
+        let delay = disk.and_then(|_| world::current()).map_or(Duration::ZERO, |world| world.read_delay());
+        if !delay.is_zero() {
+            let _reading = core.watchdog.begin("read", Path::new("the simulated disk"));
+            tokio::time::sleep(delay).await;
+        }
         let engine = engine.clone();
         let caller = self.caller.clone();
         let is_bulk = self.is_bulk;

@@ -35,6 +35,10 @@ pub trait World: Send + Sync {
     fn connect(&self, host: String, port: u16) -> Answer<BoxIo>;
     /// How long the disk of the host that runs now takes for its next operation.
     fn disk_delay(&self) -> Duration;
+    /// How long its next read takes. A read takes time only while the disk hangs.
+    fn read_delay(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 thread_local! {

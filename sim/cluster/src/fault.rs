@@ -58,6 +58,12 @@ pub enum Fault {
     DiskError(String, OpKind, u64),
     /// Each operation of the disk takes so much longer.
     Slow(String, Duration),
+    /// No sync of the disk returns for so long. Nothing ends that earlier.
+    HangSyncs(String, Duration),
+    /// No read from a bookie's disk returns for so long. Nothing ends that earlier.
+    HangReads(String, Duration),
+    /// Large packets from the first to the second are lost until [`Self::Repair`]. Needs a [`crate::network::Network`].
+    LoseLargePackets(String, String),
     /// The process gets its input only once in this interval. Needs a [`crate::network::Network`].
     Starve(String, Duration),
     /// The disk is full but for so many bytes.

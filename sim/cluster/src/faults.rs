@@ -237,6 +237,9 @@ impl<'a> Faults<'a> {
                 h.disk().inject(tidemill_runtime::io::Fault { kind: *kind, after: *after, error });
             }),
             Fault::Slow(name, extra) => self.with(name, |h| h.delay.slow(*extra)),
+            Fault::HangSyncs(name, time) => self.with(name, |h| h.delay.hang_syncs(*time)),
+            Fault::HangReads(name, time) => self.with(name, |h| h.delay.hang_reads(*time)),
+            Fault::LoseLargePackets(a, b) => self.network.iter().for_each(|n| n.lose_large_packets(a, b)),
             Fault::Starve(name, interval) => self.network.iter().for_each(|n| n.starve(name, *interval)),
             Fault::Full(name, left) => self.with(name, |h| h.fill(*left)),
             Fault::Shrink(name, left) => self.with(name, |h| h.shrink(*left)),
@@ -264,6 +267,9 @@ impl<'a> Faults<'a> {
     }
 
     fn link(&mut self, a: &str, b: &str, trouble: Option<Trouble>) {
+        if let Some(network) = &self.network {
+            network.pass_large_packets(a, b);
+        }
         self.links.set(&self.sim, a, b, trouble);
     }
 

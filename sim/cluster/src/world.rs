@@ -22,6 +22,9 @@ struct Pace {
     rng: u64,
     usual_us: u64,
     extra: Duration,
+    /// The simulated times until which syncs and reads hang.
+    syncs_hang_until: Duration,
+    reads_hang_until: Duration,
 }
 
 impl Delay {
@@ -29,12 +32,26 @@ impl Delay {
     #[must_use]
     pub fn new(seed: u64, usual: Duration) -> Self {
         let usual_us = u64::try_from(usual.as_micros()).unwrap_or(0);
-        Self(Arc::new(Mutex::new(Pace { rng: seed | 1, usual_us, extra: Duration::ZERO })))
+        Self(Arc::new(Mutex::new(Pace { rng: seed | 1, usual_us, ..Pace::default() })))
     }
 
     /// Every operation takes so much longer.
     pub fn slow(&self, extra: Duration) {
         self.0.lock().extra = extra;
+    }
+
+    /// No sync that begins from now on returns before `time` has passed.
+    pub fn hang_syncs(&self, time: Duration) {
+        self.0.lock().syncs_hang_until = crate::now() + time;
+    }
+
+    /// The same for a bookie's reads.
+    pub fn hang_reads(&self, time: Duration) {
+        self.0.lock().reads_hang_until = crate::now() + time;
+    }
+
+    fn next_read(&self) -> Duration {
+        self.0.lock().reads_hang_until.saturating_sub(crate::now())
     }
 
     fn next(&self) -> Duration {
@@ -44,7 +61,7 @@ impl Delay {
         p.rng ^= p.rng >> 7;
         p.rng ^= p.rng << 17;
         let usual = p.rng % (p.usual_us + 1);
-        Duration::from_micros(usual) + p.extra
+        Duration::from_micros(usual) + p.extra + p.syncs_hang_until.saturating_sub(crate::now())
     }
 }
 
@@ -106,5 +123,9 @@ impl World for Simulated {
 
     fn disk_delay(&self) -> Duration {
         self.machines.of_this_host(|(delay, _)| delay.next()).unwrap_or_default()
+    }
+
+    fn read_delay(&self) -> Duration {
+        self.machines.of_this_host(|(delay, _)| delay.next_read()).unwrap_or_default()
     }
 }

@@ -5,7 +5,13 @@
 
 mod pipe;
 
-use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -28,6 +34,8 @@ struct State {
     flows: Vec<Flow>,
     /// Bytes that have arrived, by sending and receiving host.
     moved: BTreeMap<(usize, usize), u64>,
+    /// The sending and receiving hosts between which large packets are lost.
+    lossy: BTreeSet<(usize, usize)>,
     stepped_at: Duration,
 }
 
@@ -90,6 +98,21 @@ impl Network {
         }
     }
 
+    /// Loses the large packets from one host to another, as a link with too small an MTU does.
+    pub(crate) fn lose_large_packets(&self, from: &str, to: &str) {
+        let mut state = self.0.lock();
+        let hosts = state.find(from).zip(state.find(to));
+        state.lossy.extend(hosts);
+    }
+
+    /// Ends that in both directions.
+    pub(crate) fn pass_large_packets(&self, a: &str, b: &str) {
+        let mut state = self.0.lock();
+        if let Some((a, b)) = state.find(a).zip(state.find(b)) {
+            state.lossy.retain(|hosts| *hosts != (a, b) && *hosts != (b, a));
+        }
+    }
+
     /// The bytes that have moved between hosts whose names begin with `from` and `to`.
     pub(crate) fn moved(&self, from: &str, to: &str) -> u64 {
         let state = self.0.lock();
@@ -144,7 +167,9 @@ impl State {
             let slice = |at: Duration| at.as_millis().checked_div(to.scheduled_every.as_millis());
             let is_scheduled = slice(now).is_none() || slice(now) != slice(self.stepped_at);
             if !pipe.pass_close(there, back) && there && is_scheduled {
-                demands.push((pipe.demand(back), index));
+                let most =
+                    if self.lossy.contains(&(flow.from, flow.to)) { pipe.small_bytes() } else { usize::MAX };
+                demands.push((pipe.demand(back).min(most), index));
             }
         }
         demands.retain(|(bytes, _)| *bytes > 0);
@@ -265,6 +290,22 @@ mod tests {
             network.step(Duration::from_secs(second), &|_, _| true);
         }
         assert_eq!(far.read_to_end(&mut Vec::new()).now_or_never().unwrap().unwrap(), 100);
+    }
+
+    #[test]
+    fn a_lost_large_packet_blocks_the_rest_of_its_connection_and_no_other() {
+        let network = network();
+        let [(mut blocked, _far), (mut other, _other_far)] = [(); 2].map(|()| connection(&network, "a", "b"));
+        network.lose_large_packets("a", "b");
+        for bytes in [100, 1_401, 10] {
+            send(&mut blocked, bytes);
+        }
+        send(&mut other, 1_400);
+        network.step(Duration::from_secs(1), &|_, _| true);
+        assert_eq!(network.moved("a", "b"), 1_500);
+        network.pass_large_packets("b", "a");
+        network.step(Duration::from_secs(2), &|_, _| true);
+        assert_eq!(network.moved("a", "b"), 2_911);
     }
 
     #[test]

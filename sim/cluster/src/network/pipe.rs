@@ -15,11 +15,15 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const BUFFER_BYTES: usize = 256 << 10;
 /// What a sender transmits without any acknowledgement, in bytes.
 const WINDOW_BYTES: usize = 16 << 10;
+/// A larger write is sent in large packets.
+const SMALL_PACKET_BYTES: usize = 1_400;
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
     queued: BytesMut,
+    /// The bytes at the front of `queued` that are in small packets.
+    small_bytes: usize,
     arrived: BytesMut,
     /// Bytes that arrived while the opposite direction was cut.
     unacknowledged: usize,
@@ -57,10 +61,16 @@ impl Pipe {
         ready.min(WINDOW_BYTES.saturating_sub(self.unacknowledged))
     }
 
+    /// The bytes before the first large packet. While that is lost, nothing after it reaches the reader.
+    pub(super) fn small_bytes(&self) -> usize {
+        self.small_bytes
+    }
+
     /// Moves `bytes`, at most [`Self::demand`], to the receiver.
     pub(super) fn transmit(&mut self, bytes: usize) {
         self.arrived.extend_from_slice(&self.queued[..bytes]);
         self.queued.advance(bytes);
+        self.small_bytes = self.small_bytes.saturating_sub(bytes);
         self.unacknowledged += bytes;
         self.wake();
     }
@@ -111,6 +121,9 @@ impl AsyncWrite for Stream {
             return Poll::Pending;
         }
         let bytes = room.min(buf.len());
+        if bytes <= SMALL_PACKET_BYTES && pipe.small_bytes == pipe.queued.len() {
+            pipe.small_bytes += bytes;
+        }
         pipe.queued.extend_from_slice(&buf[..bytes]);
         Poll::Ready(Ok(bytes))
     }

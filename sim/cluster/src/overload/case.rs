@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
+use super::stall::{self, Stall};
 use crate::{fault::Fault, hosts::CLIENT, plan::Plan};
 
 /// The bookie that [`Trigger::BookieLost`] kills. If two bookies share a node, it is one of them, so the other can replace it.
@@ -40,6 +41,8 @@ pub(super) enum Trigger {
     BrokerCutFromBookies(Direction),
     /// Every process waits for the CPU and for its disk.
     Starvation,
+    /// Members keep their connections, and finish no work.
+    Stall(Stall),
 }
 
 /// The choices of one seed.
@@ -72,12 +75,13 @@ pub(super) struct Schedule {
 }
 
 impl Case {
-    /// Any nine consecutive seeds include every trigger.
+    /// Any nine consecutive seeds include every trigger but the stalls, which have seeds of their own.
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed ^ 0x6f76_6572);
         let direction = [Direction::Outbound, Direction::Inbound, Direction::Both][rng.random_range(0..3)];
         let all = rng.random_bool(0.5);
         let trigger = match seed % 9 {
+            _ if seed >= stall::FIRST_SEED => Trigger::Stall(Stall::of(seed)),
             1 => Trigger::QuorumPause,
             2 => Trigger::BrokersRestart { replay: all },
             3 => Trigger::LeaderCutFromFollowers { followers: if all { 2 } else { 1 }, direction },
@@ -91,9 +95,10 @@ impl Case {
         let megabits: u64 = if trigger == Trigger::Burst { 100 } else { rng.random_range(20..=32) };
         let rate = megabits * 125_000;
         let is_restart = matches!(trigger, Trigger::BrokersRestart { .. });
+        let lasts = Duration::from_millis(if is_restart { 1_000 } else { rng.random_range(5_000..=7_000) });
         Self {
             trigger,
-            lasts: Duration::from_millis(if is_restart { 1_000 } else { rng.random_range(5_000..=7_000) }),
+            lasts: if matches!(trigger, Trigger::Stall(_)) { stall::DETECTION } else { lasts },
             rate,
             // Data costs CPU time, so only the triggers that move it get several seconds of a link.
             backlog_bytes: match trigger {
@@ -123,9 +128,15 @@ impl Case {
     pub(super) fn passes(&self) -> u64 {
         match self.trigger {
             Trigger::BrokersRestart { replay } => 1 + u64::from(replay),
-            Trigger::BookieLost | Trigger::BrokerCutFromBookies(_) => 1,
+            Trigger::Stall(Stall::BookieReads) => 2,
+            Trigger::BookieLost | Trigger::BrokerCutFromBookies(_) | Trigger::Stall(_) => 1,
             _ => 0,
         }
+    }
+
+    /// Whether a new consumer reads everything while the trigger lasts.
+    pub(super) fn has_replay(&self) -> bool {
+        matches!(self.trigger, Trigger::BrokersRestart { replay: true } | Trigger::Stall(Stall::BookieReads))
     }
 
     /// The member that is not healthy, and may therefore lose its session. A process that was killed counts from zero again.
@@ -174,6 +185,7 @@ impl Case {
             Trigger::BrokerCutFromBookies(direction) => {
                 schedule.cut(CUT_BROKER, &plan.bookie_names(), direction);
             }
+            Trigger::Stall(stall) => stall.schedule(plan, leader, &mut schedule),
             Trigger::Starvation => {
                 for name in &plan.names() {
                     let starve = |interval| Fault::Starve(name.clone(), interval);
@@ -187,11 +199,11 @@ impl Case {
 }
 
 impl Schedule {
-    fn during(&mut self, time: Duration, fault: Fault, end: Fault) {
+    pub(super) fn during(&mut self, time: Duration, fault: Fault, end: Fault) {
         self.faults.extend([(Duration::ZERO, fault), (time, end)]);
     }
 
-    fn lasting(&mut self, fault: Fault, repair: Fault) {
+    pub(super) fn lasting(&mut self, fault: Fault, repair: Fault) {
         self.faults.push((Duration::ZERO, fault));
         self.repairs.push(repair);
     }

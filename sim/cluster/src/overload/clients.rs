@@ -13,6 +13,7 @@ use super::{
     flood::{self, Flood},
     load::Load,
     members::Members,
+    stall,
 };
 use crate::{
     clients::{connect, form},
@@ -92,16 +93,23 @@ impl Clients {
             self.case.schedule(&self.plan, self.members.leader().context("the quorum has no leader")?);
         let before = self.traffic(&work);
         self.start_work(&brokers, &mut work).await?;
+        stall::listen(&self.trace);
         self.requests.lock().extend(schedule.faults);
         let mut violations: Vec<String> = self.await_recovery(&client, &work).await?.into_iter().collect();
         violations.extend(self.check_traffic(before, self.traffic(&work)));
         violations.extend(self.check_evictions());
+        if let Trigger::Stall(stall) = self.case.trigger {
+            violations.extend(stall.violations(&self.members, &self.trace));
+        }
         ensure!(violations.is_empty(), "{:?}: {}", self.case.trigger, violations.join("; "));
         let created = client.admin().create_topic("after", 1, [], true).await;
         created.with_context(|| format!("{:?}: the quorum takes no commands", self.case.trigger))?;
 
         self.requests.lock().extend(schedule.repairs.into_iter().map(|repair| (Duration::ZERO, repair)));
         self.network.limit(None);
+        if let Trigger::Stall(stall) = self.case.trigger {
+            stall.await_return(&self.members, &self.trace).await?;
+        }
         work.steady.finish().await?;
         work.burst.finish().await?;
         if let Some(flood) = work.flood {
@@ -126,7 +134,7 @@ impl Clients {
 
     /// Starts the clients that belong to the trigger.
     async fn start_work(&self, brokers: &[String], work: &mut Work) -> Result<()> {
-        if self.case.trigger == (Trigger::BrokersRestart { replay: true }) {
+        if self.case.has_replay() {
             let client = load::client(brokers).await?;
             let ends = load::offsets(&client, &STEADY, At::Latest).await?;
             work.replay = Some(read(client, watch::channel(Some(ends)).1));

@@ -24,6 +24,11 @@ impl Members {
         self.0.iter().filter(has_lost).map(|host| host.name.as_str()).collect()
     }
 
+    /// The value of a metric of one host.
+    pub(super) fn metric(&self, host: &str, name: &str) -> u64 {
+        self.0.iter().filter(|h| h.name == host).map(|h| sum(&h.metrics(), name, "")).sum()
+    }
+
     /// A broker and one of its pools that has less than a sixteenth left.
     pub(super) fn full_pool(&self) -> Option<(&str, &'static str)> {
         self.0.iter().filter(|host| host.role == Role::Broker).find_map(|host| {

@@ -6,6 +6,7 @@ pub(crate) mod config;
 mod flood;
 mod load;
 mod members;
+mod stall;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
