@@ -18,7 +18,12 @@ pub(crate) struct EngineCollector(pub(crate) Weak<Core>);
 
 impl Collector for EngineCollector {
     fn encode(&self, mut e: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(engine) = self.0.upgrade().and_then(|core| core.engine()) else { return Ok(()) };
+        let Some(core) = self.0.upgrade() else { return Ok(()) };
+        for (name, help, value) in core.watchdog.gauges() {
+            let m = e.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)).encode(m)?;
+        }
+        let Some(engine) = core.engine() else { return Ok(()) };
         let (stats, info) = (engine.stats(), engine.info());
         for (name, help, value) in [
             ("groups", "Commit groups synced to disk, including closing groups", stats.groups),

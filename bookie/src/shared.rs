@@ -5,17 +5,19 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tidemill_proto::{
     bookie::{Code, Identity},
     convert,
 };
-use tidemill_runtime::Supervisor;
+use tidemill_runtime::{Supervisor, io::DiskWatchdog};
 use tidemill_storage::Engine;
 use tidemill_types::{BookieId, BookieState, ClusterId, Incarnation};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::{config::BookieConfig, counters::Counters, service::ReadTurns, touch::Touches};
+use crate::{
+    config::BookieConfig, counters::Counters, service::ReadTurns, touch::Touches, write_latency::WriteLatency,
+};
 
 /// One bookie.
 #[derive(Debug)]
@@ -23,6 +25,7 @@ pub(crate) struct Core {
     pub(crate) config: BookieConfig,
     pub(crate) sup: Supervisor,
     pub(crate) counters: Counters,
+    pub(crate) watchdog: DiskWatchdog,
     /// Control requests under way.
     pub(crate) controls: Arc<Semaphore>,
     pub(crate) read_turns: ReadTurns,
@@ -30,8 +33,10 @@ pub(crate) struct Core {
     pub(crate) lane_work: Arc<Notify>,
     /// Notified when a segment is sealed, so that sorting keeps up with fast writes.
     pub(crate) sealed: Arc<Notify>,
-    /// Messages with adds that came from others: repairs leave the lanes to them.
-    adds_of_others: AtomicU64,
+    /// The latency of writes, to which repairs adapt their rate.
+    pub(crate) write_latency: Arc<Mutex<WriteLatency>>,
+    /// The rate of the latest large repair, in bytes per second. It is 0 before the first.
+    pub(crate) copy_rate: Arc<AtomicU64>,
     phase: RwLock<Phase>,
     /// There once the boot has written its incarnation into the cookies; shut down when the bookie stops.
     engine: OnceLock<Engine>,
@@ -70,10 +75,12 @@ impl Core {
             config,
             sup,
             counters,
+            watchdog: DiskWatchdog::default(),
             controls,
             lane_work: Arc::default(),
             sealed: Arc::default(),
-            adds_of_others: AtomicU64::new(0),
+            write_latency: Arc::new(Mutex::new(WriteLatency::new())),
+            copy_rate: Arc::default(),
             phase: RwLock::new(Phase::Starting),
             engine: OnceLock::new(),
             found: RwLock::new(None),
@@ -150,16 +157,6 @@ impl Core {
             Phase::Serving(s) | Phase::Draining(Some(s)) => Some(s.clone()),
             Phase::Starting | Phase::Draining(None) => None,
         }
-    }
-
-    /// Somebody else wants something written.
-    pub(crate) fn count_add_of_others(&self) {
-        self.adds_of_others.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// How often that was.
-    pub(crate) fn adds_of_others(&self) -> u64 {
-        self.adds_of_others.load(Ordering::Relaxed)
     }
 
     /// The lanes run.

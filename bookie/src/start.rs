@@ -103,6 +103,8 @@ pub fn start_on<'a>(
         let serving = CancellationToken::new();
         let server_task = tokio::spawn(server::serve(router, listener, core.clone(), serving.clone()));
         core.sup.health().waits_for(&core.health_key("boot"), "the bookie is starting");
+        let disk = core.watchdog.watch(disk);
+        core.watchdog.start(disk.clone(), &core.sup, core.health_key("disk"));
         let scanned = match boot::scan(disk, clock.clone(), &core, part.clone()).await {
             Ok(scanned) => scanned,
             Err(e) => {

@@ -27,6 +27,29 @@ tests:
               summary: The background task policies keeps failing on a broker.
               runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
       - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
+  - name: A stalled disk of a bookie or quorum member alerts until it has recovered.
+    interval: 1m
+    input_series:
+      - series: tidemill_bookie_disk_stalled{tidemill_dev_cluster="a", member="bookie-0"}
+        values: 0 1x3 0x6
+      - series: tidemill_meta_disk_stalled{tidemill_dev_cluster="a", member="meta-0"}
+        values: 0x4 1x3 0x2
+    alert_rule_test:
+      - alertname: TidemillDiskStalled
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, tidemill_dev_cluster: a, member: bookie-0}
+            exp_annotations:
+              summary: A disk of bookie-0 has stalled.
+              runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+      - alertname: TidemillDiskStalled
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, tidemill_dev_cluster: a, member: meta-0}
+            exp_annotations:
+              summary: A disk of meta-0 has stalled.
+              runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+      - {alertname: TidemillDiskStalled, eval_time: 10m, exp_alerts: []}
   - name: A hold alerts once it is a day old, until it is released.
     interval: 1m
     input_series:

@@ -78,10 +78,11 @@ pub(crate) struct Gauges(pub(crate) Weak<Node>);
 impl Collector for Gauges {
     fn encode(&self, mut out: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
-        for (name, help, value) in gauges(&node) {
+        for (name, help, value) in gauges(&node).into_iter().chain(node.watchdog.gauges()) {
             let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
             gauge.encode(out.encode_descriptor(name, help, None, gauge.metric_type())?)?;
         }
+        crate::drain_gauges::encode(&node.duties.placement.status().unwrap_or_default().drains, &mut out)?;
         let help =
             "How far a member's clock is ahead of the cluster's time, negative if it is behind (leader only)";
         let mut family = out.encode_descriptor("clock_offset_seconds", help, None, MetricType::Gauge)?;
@@ -106,7 +107,11 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
     let [nodes, zones] = Domain::ALL.map(|domain| node.duties.warnings.lock().counts(domain));
     vec![
         ("term", "Raft term", m.current_term),
-        ("leads", "1 while this member is the leader", u64::from(m.state.is_leader())),
+        (
+            "leads",
+            "1 while this member is the leader",
+            u64::from(m.state.is_leader() && !node.has_lost_the_lead()),
+        ),
         ("last_log", "Index of the last log entry", m.last_log_index.unwrap_or(0)),
         ("applied", "Index of the last applied entry", index(m.last_applied)),
         ("snapshot_index", "Index of the last snapshot", index(m.snapshot)),
@@ -132,6 +137,11 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
             "Estimated time until re-replication ends at the recent rate, 0 if unknown (leader only)",
             u64::try_from(audit.eta_ms).unwrap_or(0).div_ceil(1_000),
         ),
+        (
+            "balance_moves",
+            "Replicas that are moving to balance the bookies (leader only)",
+            node.duties.placement.status().map_or(0, |status| status.moves.len() as u64),
+        ),
         ("repair_stuck", "Ledgers that cannot be repaired at present (leader only)", audit.stuck),
         ("ledgers_unlinked", "Orphaned ledgers that are being removed (leader only)", audit.unlinked),
         (
@@ -155,6 +165,11 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
         ("bookies_limbo", "Bookies that may have lost data (limbo)", bookies(BookieState::Limbo)),
         ("bookies_draining", "Bookies that are draining", bookies(BookieState::Draining)),
         ("bookies_lost", "Bookies that are declared lost and not retired yet", bookies(BookieState::Lost)),
+        (
+            "bookies_stalled",
+            "Bookies that get no new ledgers because a disk hangs",
+            state.members().filter(|m| m.stalled).count() as u64,
+        ),
         ("log_cache_bytes", "Payload bytes of the Raft log held in memory", node.log.cached_bytes() as u64),
         ("snapshot_bytes", "Bytes of the last snapshot", node.store.snapshot_bytes()),
     ]

@@ -9,9 +9,14 @@ use openraft::{
     raft::ClientWriteResponse,
 };
 use parking_lot::Mutex;
-use tidemill_runtime::{Clock, Supervisor, audit::Actor, io::Disk};
+use tidemill_runtime::{
+    Clock, Supervisor,
+    audit::Actor,
+    io::{Disk, DiskWatchdog},
+};
 use tidemill_types::{
     MemberId, RequestId, Revision, SessionId,
+    disk::DiskCondition,
     meta::{Command, Rejection, Reply, Request},
 };
 use tokio::{sync::Semaphore, time::Instant};
@@ -55,6 +60,7 @@ pub(crate) struct Node {
     pub(crate) config: MetaConfig,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) watchdog: DiskWatchdog,
     pub(crate) dir: PathBuf,
     pub(crate) id: NodeId,
     pub(crate) member: MemberId,
@@ -138,6 +144,14 @@ impl Node {
         self.since_acknowledged().unwrap_or_else(|| self.contact.lock().silence(Instant::now()))
     }
 
+    /// Whether Raft's report that this member leads is out of date. Raft first stores its vote for a successor, which a hung disk prevents.
+    pub(crate) fn has_lost_the_lead(&self) -> bool {
+        self.watchdog.condition() == DiskCondition::Stalled
+            && self
+                .since_acknowledged()
+                .is_some_and(|silence| silence >= self.config.election_timeout() * CUT_OFF_AFTER)
+    }
+
     /// For how long this member's state may have been out of date.
     pub(crate) fn staleness(&self) -> Duration {
         self.since_acknowledged().unwrap_or_else(|| {
@@ -200,6 +214,9 @@ impl Node {
         let m = self.raft.server_metrics().borrow_watched().clone();
         let Some(leader) = m.current_leader else { return (0, String::new()) };
         if leader == self.id {
+            if self.has_lost_the_lead() {
+                return (0, String::new());
+            }
             // It led a moment ago; whoever asks is told to look again.
             return (leader, self.address.clone());
         }

@@ -7,7 +7,7 @@ use openraft::{Config, SnapshotPolicy, async_runtime::WatchReceiver};
 use parking_lot::Mutex;
 use tidemill_runtime::{
     Clock, Metrics, Supervisor, SystemClock,
-    io::{Disk, RealDisk},
+    io::{Disk, DiskWatchdog, RealDisk},
     net,
 };
 use tidemill_types::MemberId;
@@ -98,8 +98,11 @@ pub fn start_on<'a>(
         let listener = net::bind("meta", config.listen).await?.with_tls(net::tls::Protocol::Internal);
         let addr = listener.local_addr();
         let sup = supervisor.child();
-        let (on, dir, part) = (disk.clone(), config.data_dir.clone(), sup.clone());
-        let opened = tidemill_runtime::work::blocking(move || Opened::open(on, &dir, &part))
+        let watchdog = DiskWatchdog::default();
+        let disk = watchdog.watch(disk);
+        let (on, dir, part, watching) =
+            (disk.clone(), config.data_dir.clone(), sup.clone(), watchdog.clone());
+        let opened = tidemill_runtime::work::blocking(move || Opened::open(on, watching, &dir, &part))
             .await
             .map_err(|e| MetaStartError::Raft(e.to_string()))??;
         let identity = opened.identity;
@@ -118,6 +121,7 @@ pub fn start_on<'a>(
         let node = Arc::new(Node {
             clock,
             disk,
+            watchdog,
             dir: config.data_dir.clone(),
             id: identity.node(),
             member: identity.member,
@@ -156,6 +160,7 @@ pub fn start_on<'a>(
         let (router, switch) = server::build(&node, raft_service).await?;
         // Before anybody can ask.
         sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
+        node.watchdog.start(node.disk.clone(), &sup, format!("meta/{}/disk", node.config.name));
         let callers = TaskTracker::new();
         // Everything that hears of a term is there before the first one can begin.
         sup.spawn_until_stop(
@@ -197,7 +202,12 @@ struct Opened {
 }
 
 impl Opened {
-    fn open(disk: Arc<dyn Disk>, dir: &Path, sup: &Supervisor) -> Result<Self, MetaStartError> {
+    fn open(
+        disk: Arc<dyn Disk>,
+        watchdog: DiskWatchdog,
+        dir: &Path,
+        sup: &Supervisor,
+    ) -> Result<Self, MetaStartError> {
         let home = Home::open(&*disk, dir)?;
         let identity = home.identity;
         let (folder, current) = SnapshotFolder::open(disk.clone(), dir)?;
@@ -213,7 +223,8 @@ impl Opened {
         let book = AddressBook::open(disk.clone(), dir)?;
         let fatal = sup.clone();
         let on_fatal = Box::new(move |why: &str| fatal.fatal(why));
-        let (log, closed) = LogStore::open(disk, dir.to_path_buf(), identity.node(), home, on_fatal)?;
+        let (log, closed) =
+            LogStore::open(disk, watchdog, dir.to_path_buf(), identity.node(), home, on_fatal)?;
         Ok(Self { identity, log, closed, folder, store, machine, book })
     }
 }

@@ -73,7 +73,7 @@ pub(super) async fn write_pending(
 /// Step 4: the lanes run from here on.
 pub(super) async fn finish(scanned: Scanned, finish: FinishBoot, core: &Core) -> Result<Engine, Ended> {
     let engine = blocking(move || scanned.finish(finish)).await?.map_err(fatal)?;
-    lanes::run(&engine, &core.lane_work);
+    lanes::run(&engine, &core.lane_work, &core.watchdog);
     Ok(engine)
 }
 

@@ -1,8 +1,8 @@
 //! Who runs the lanes: their own threads, or a task in a simulation, which has one thread.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use tidemill_runtime::world;
+use tidemill_runtime::{io::DiskWatchdog, world};
 use tidemill_storage::{Driver, Engine};
 use tokio::sync::Notify;
 
@@ -20,18 +20,20 @@ pub(super) fn driver(work: &Arc<Notify>) -> Driver {
 }
 
 /// Starts what the driver promised.
-pub(super) fn run(engine: &Engine, work: &Arc<Notify>) {
+pub(super) fn run(engine: &Engine, work: &Arc<Notify>, watchdog: &DiskWatchdog) {
     if !world::simulated() {
         return;
     }
-    let (engine, work) = (engine.clone(), work.clone());
+    let (engine, work, watchdog) = (engine.clone(), work.clone(), watchdog.clone());
     tokio::spawn(async move {
         while !engine.stopped() {
+            let syncing = watchdog.begin("sync", Path::new("the simulated disk"));
             // A thread has looked at the space and is busy with the disk when others are refused: they get their answers first.
             let half = world::current().map_or(Duration::ZERO, |w| w.disk_delay()) / 2;
             tokio::time::sleep(half).await;
             engine.look();
             tokio::time::sleep(half).await;
+            drop(syncing);
             engine.step();
             let _turn = tokio::time::timeout(TURN, work.notified()).await;
         }

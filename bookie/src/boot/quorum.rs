@@ -3,7 +3,7 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use tidemill_meta_client::{
-    BookieBoot, MetaClient, MetaError, OpenError, RenewalReport, ReportSource, Session,
+    BookieBoot, CapacityReport, MetaClient, MetaError, OpenError, RenewalReport, ReportSource, Session,
 };
 use tidemill_runtime::retry::Backoff;
 use tidemill_storage::Engine;
@@ -212,15 +212,22 @@ pub(crate) async fn open_session(
     engine: &Engine,
     spec: &MemberSpec,
 ) -> Result<Session, Ended> {
-    let engine = engine.clone();
+    let (engine, watchdog) = (engine.clone(), quorum.core.watchdog.clone());
+    let (copy_rate, copy_limit) = (quorum.core.copy_rate.clone(), quorum.core.config.repair_bytes_per_second);
     let report: ReportSource = Arc::new(move || {
         let info = engine.info();
         RenewalReport {
             positions: engine.positions(),
             free_bytes: space::free_bytes(&info),
+            capacity: Some(CapacityReport {
+                total_bytes: space::total_bytes(&info),
+                copy_bytes_per_second: copy_rate.load(std::sync::atomic::Ordering::Relaxed),
+                copy_limit_bytes_per_second: copy_limit,
+            }),
             degraded_ledgers: 0,
             cannot_write: false,
             read_only: space::is_read_only(&info),
+            disk: watchdog.condition(),
         }
     });
     quorum.session(spec, &report).await

@@ -12,6 +12,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
         name: core.config.name.clone(),
         state: "starting".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        is_stalled: core.watchdog.condition().is_sick(),
         ..GetInfoResponse::default()
     };
     let Some(serving) = core.any_serving() else { return info };

@@ -153,6 +153,15 @@ groups:
         annotations:
           summary: "{{ $labels.member }} holds data that fails its checksum."
           runbook_url: docs/ops/alerts.md#tidemilldatadamaged
+      - alert: TidemillDiskStalled
+        expr: >-
+          tidemill_bookie_disk_stalled > 0 or tidemill_meta_disk_stalled > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A disk of {{ $labels.member }} has stalled."
+          runbook_url: docs/ops/alerts.md#tidemilldiskstalled
       - alert: TidemillQuorumHasNoLeader
         expr: >-
           sum by (namespace, tidemill_dev_cluster) (tidemill_meta_leads) < 1

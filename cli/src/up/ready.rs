@@ -124,6 +124,7 @@ mod tests {
             lanes: Vec::new(),
             free_bytes: 0,
             restarting: false,
+            stalled: false,
         }
     }
 

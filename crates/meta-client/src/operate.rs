@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_proto::meta::{
-    ChangeMembersRequest, InitializeRequest, LeaderHint, PlacementStatus, RepairStatus, StatusRequest, StatusResponse, Voter,
-    change_members_request::Change, change_members_response::Outcome,
+    ChangeMembersRequest, InitializeRequest, LeaderHint, PlacementStatus, RepairStatus, StatusRequest,
+    StatusResponse, Voter, change_members_request::Change, change_members_response::Outcome,
 };
 use tidemill_types::{
     ClusterId, ErrorCode, Incarnation, MemberId, RequestId, SessionId,
+    disk::DiskCondition,
     meta::{Command, Request},
 };
 
@@ -71,6 +72,8 @@ pub struct MetaStatus {
     pub placement: Option<PlacementStatus>,
     /// The leader's, once it has checked: a reason and a message for each node or zone that holds a quorum.
     pub warnings: Option<Vec<(String, String)>>,
+    /// Whether its disk finishes its work.
+    pub disk: DiskCondition,
 }
 
 /// One step of a change of members.
@@ -163,9 +166,20 @@ impl MetaClient {
 
     /// The status of every member whose address is configured or known, and of the other voters that respond.
     pub fn status_of_all(&self) -> BoxFuture<'_, Vec<(String, Result<MetaStatus, MetaError>)>> {
+        self.status_of_all_within(Duration::MAX)
+    }
+
+    /// Like [`Self::status_of_all`], but waits at most `limit` for each member.
+    pub fn status_of_all_within(
+        &self,
+        limit: Duration,
+    ) -> BoxFuture<'_, Vec<(String, Result<MetaStatus, MetaError>)>> {
         Box::pin(async move {
             let ask = |address: String| async move {
-                let status = self.status_of(&address).await;
+                let status = tokio::time::timeout(limit, self.status_of(&address)).await;
+                let late =
+                    |_| Err(MetaError::Unavailable { why: format!("{address}: the request timed out") });
+                let status = status.unwrap_or_else(late);
                 (address, status)
             };
             let mut all = futures::future::join_all(self.inner.quorum.addresses().into_iter().map(ask)).await;
@@ -258,6 +272,7 @@ impl From<StatusResponse> for MetaStatus {
     fn from(r: StatusResponse) -> Self {
         let id = |b: &[u8]| uuid::Uuid::from_slice(b).ok();
         Self {
+            disk: r.disk().into(),
             node: r.node,
             member: id(&r.member).map(MemberId),
             cluster: id(&r.cluster).map(ClusterId),

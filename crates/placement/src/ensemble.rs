@@ -2,7 +2,7 @@
 
 use tidemill_types::{BookieId, BookieState, Member, MemberRole, Replication};
 
-use crate::{Domain, Location};
+use crate::{Domain, Location, Rank};
 
 /// Fewer bookies may be named than are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -75,7 +75,7 @@ impl<'a> Pool<'a> {
     fn new(bookies: &'a [Member], exclude: &[BookieId], hint: u64) -> Self {
         let mut candidates: Vec<_> = bookies
             .iter()
-            .filter(|m| m.is_writable_bookie() && m.session.is_some())
+            .filter(|m| m.is_writable_bookie() && m.is_working())
             .filter(|m| !exclude.contains(&m.id))
             .map(|m| (m.restarting, draw(m, hint), m))
             .collect();
@@ -87,14 +87,7 @@ impl<'a> Pool<'a> {
 
     /// The best draw by the priorities of [`choose_ensemble`].
     fn draw(&mut self, preferred: &[BookieId], ack_quorum: u8) -> Option<BookieId> {
-        let rank = |m: &Member| {
-            (
-                Domain::Node.is_crowded(m.into(), &self.taken, ack_quorum),
-                !preferred.contains(&m.id),
-                self.taken.iter().filter(|taken| taken.zone == m.zone).count(),
-                Domain::Node.shared(m.into(), &self.taken),
-            )
-        };
+        let rank = |m: &Member| Rank::of(m.into(), preferred.contains(&m.id), &self.taken, ack_quorum);
         let (i, _) = self.candidates.iter().enumerate().min_by_key(|(_, m)| rank(m))?;
         let m = self.candidates.remove(i);
         self.taken.push(m.into());
@@ -145,6 +138,7 @@ mod tests {
             lanes: Vec::new(),
             free_bytes,
             restarting: false,
+            stalled: false,
             node: String::new(),
         }
     }

@@ -3,6 +3,7 @@
 
 pub mod convert;
 pub mod direct;
+mod disk;
 pub mod exchanges;
 pub mod inspect;
 mod mirrors;

@@ -7,6 +7,7 @@ pub mod block;
 pub mod claim;
 pub mod cleanup;
 pub mod digest;
+pub mod disk;
 pub mod entry;
 mod entry_run;
 pub mod error;

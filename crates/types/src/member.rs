@@ -101,6 +101,8 @@ pub struct Member {
     pub restarting: bool,
     /// The machine that a bookie runs on; empty when unknown. Requires feature level 16.
     pub node: String,
+    /// Whether a bookie's disk hangs while its peers work. It ends with the session. Requires feature level 18.
+    pub stalled: bool,
 }
 
 impl Member {
@@ -117,6 +119,12 @@ impl Member {
             spec.lanes.iter().any(|found| found.lane == known.lane && position(found) >= position(known))
         });
         !cookies_fit || !lanes_fit
+    }
+
+    /// Whether it has a session, and no disk that is known to hang.
+    #[must_use]
+    pub fn is_working(&self) -> bool {
+        self.session.is_some() && !self.stalled
     }
 
     /// Whether a new fragment or repair may name this bookie.

@@ -12,6 +12,8 @@ use crate::{Member, cleanup::next};
 
 /// Set in the byte of `restarting` when a node follows. Without a node, the bytes are those of feature level 1.
 const WITH_NODE: u8 = 0x40;
+/// Set in the same byte for `stalled`.
+const STALLED: u8 = 0x20;
 /// Number of fields, including the node.
 const FIELDS: usize = 14;
 
@@ -31,7 +33,8 @@ impl Serialize for Member {
         s.serialize_element(&self.session)?;
         s.serialize_element(&self.lanes)?;
         s.serialize_element(&self.free_bytes)?;
-        s.serialize_element(&(u8::from(self.restarting) | if has_node { WITH_NODE } else { 0 }))?;
+        let stalled = if self.stalled { STALLED } else { 0 };
+        s.serialize_element(&(u8::from(self.restarting) | stalled | if has_node { WITH_NODE } else { 0 }))?;
         if has_node {
             s.serialize_element(&self.node)?;
         }
@@ -70,9 +73,11 @@ impl<'de> Visitor<'de> for Fields {
             free_bytes: next(&mut seq, 11)?,
             restarting: false,
             node: String::new(),
+            stalled: false,
         };
         let flags: u8 = next(&mut seq, 12)?;
-        member.restarting = match flags & !WITH_NODE {
+        member.stalled = flags & STALLED != 0;
+        member.restarting = match flags & !(WITH_NODE | STALLED) {
             0 => false,
             1 => true,
             _ => return Err(de::Error::custom("unknown member flags")),

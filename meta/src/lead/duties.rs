@@ -8,6 +8,7 @@ use tidemill_metadata::State;
 use tidemill_proto::meta as proto;
 use tidemill_types::{
     MemberId, MemberRole, SessionId,
+    disk::DiskCondition,
     meta::{BookieReport, Command, ControlAction, ControlCommand},
 };
 use tokio::{
@@ -21,10 +22,13 @@ use super::{
     degraded::Degraded,
     fitness::Fitness,
     keeper::{Keeper, Renewal},
+    placement::Placement,
     planner::Planner,
     purges::Purges,
     reports::Reports,
     silence,
+    stalled_bookies::{Mark, StalledBookies},
+    stalled_leader,
     time::Time,
     warnings::{self, Warnings},
 };
@@ -54,6 +58,7 @@ pub(crate) struct Duties {
     pub(super) last_handover: Mutex<Option<Instant>>,
     pub(crate) time: Time,
     reports: Mutex<Reports>,
+    stalled: Mutex<StalledBookies>,
     planner: Mutex<Planner>,
     attendance: Mutex<Attendance>,
     degraded: Mutex<Degraded>,
@@ -62,6 +67,7 @@ pub(crate) struct Duties {
     /// What the auditor of this member's last term saw.
     pub(super) audit: Mutex<Option<proto::RepairStatus>>,
     pub(crate) warnings: Mutex<Warnings>,
+    pub(crate) placement: Placement,
 }
 
 /// A renewal as it came.
@@ -74,6 +80,8 @@ pub(crate) struct Heard {
     pub(crate) degraded: Option<u32>,
     /// Of a broker: whether it can write.
     pub(crate) can_write: bool,
+    /// Of a bookie: whether its disks finish their work.
+    pub(crate) disk: DiskCondition,
 }
 
 /// A stream that a broker keeps open to the leader of a term.
@@ -94,6 +102,7 @@ impl Duties {
             last_handover: Mutex::default(),
             time: Time::default(),
             reports: Mutex::default(),
+            stalled: Mutex::default(),
             planner: Mutex::new(Planner::new(settle, ttl)),
             attendance: Mutex::default(),
             degraded: Mutex::default(),
@@ -101,6 +110,7 @@ impl Duties {
             purges: Mutex::default(),
             audit: Mutex::default(),
             warnings: Mutex::default(),
+            placement: Placement::default(),
         }
     }
 
@@ -126,6 +136,7 @@ impl Duties {
         drop(keeper);
         if matches!(renewal, Renewal::Renewed(_)) {
             if let Some(report) = heard.report {
+                self.stalled.lock().heard(heard.member, heard.session, heard.disk);
                 self.reports.lock().heard(report);
             }
             if let Some(ledgers) = heard.degraded {
@@ -267,6 +278,7 @@ pub(crate) async fn run(node: Arc<Node>) {
                     () = term_ends(&node, term) => tracing::info!(term, "no longer the leader of the metadata quorum"),
                 }
                 *node.duties.warnings.lock() = Warnings::default();
+                node.duties.placement.publish(None);
             }
             _ => sleep(PAUSE).await,
         }
@@ -285,6 +297,7 @@ async fn lead(node: &Arc<Node>, term: u64) {
         return;
     }
     d.reports.lock().clear();
+    d.stalled.lock().clear();
     d.degraded.lock().clear();
     d.fitness.lock().clear();
     d.purges.lock().clear();
@@ -294,6 +307,7 @@ async fn lead(node: &Arc<Node>, term: u64) {
     tokio::join!(
         sessions(node, term),
         silence::run(node),
+        stalled_leader::run(node),
         ticks(node, term),
         reports(node, term),
         plans(node, term),
@@ -386,6 +400,18 @@ async fn reports(node: &Arc<Node>, term: u64) {
         let batches = node.duties.reports.lock().changed(&node.machine.state());
         for batch in batches {
             node.propose_own(Some(term), Command::ReportBookies(batch)).await;
+        }
+        let marks = node.duties.stalled.lock().changes(&node.machine.state());
+        for Mark { bookie, session, stalled } in marks {
+            let action = ControlAction::SetStalled { bookie, session, stalled };
+            if !node.propose_own(Some(term), Command::Control(ControlCommand { epoch: None, action })).await {
+                continue;
+            }
+            if stalled {
+                tracing::warn!(%bookie, "a bookie's disk has stalled, and other bookies work; it gets no new ledgers");
+            } else {
+                tracing::info!(%bookie, "a bookie's disk responds again; it gets new ledgers");
+            }
         }
     }
 }

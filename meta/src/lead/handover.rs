@@ -11,8 +11,15 @@ const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Makes the voter that has most of the log the leader, when this member leads and there is one. Best effort.
 pub(crate) async fn hand_over(node: &Arc<Node>) {
-    let Some(to) = successor(node) else { return };
-    if node.raft.trigger().transfer_leader(to).await.is_err() {
+    if let Some(to) = successor(node) {
+        hand_over_to(node, to).await;
+    }
+}
+
+/// Asks the voter `to` to take the leadership over. Best effort.
+pub(super) async fn hand_over_to(node: &Node, to: NodeId) {
+    // Raft takes no request while it waits for a disk that hangs.
+    if !matches!(tokio::time::timeout(PATIENCE, node.raft.trigger().transfer_leader(to)).await, Ok(Ok(()))) {
         return;
     }
     let mut metrics = node.raft.server_metrics();
@@ -29,8 +36,9 @@ fn successor(node: &Arc<Node>) -> Option<NodeId> {
         return None;
     }
     let replicated = m.replication.unwrap_or_default();
+    let stalled = node.duties.warnings.lock().stalled_voters.clone();
     m.membership_config
         .voter_ids()
-        .filter(|id| *id != node.id)
+        .filter(|id| *id != node.id && !stalled.contains(id))
         .max_by_key(|id| replicated.get(id).copied().flatten().map(|l| l.index))
 }

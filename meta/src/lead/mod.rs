@@ -10,10 +10,13 @@ mod gone;
 mod handover;
 mod keeper;
 mod new_topics;
+mod placement;
 mod planner;
 mod purges;
 mod reports;
 mod silence;
+mod stalled_bookies;
+mod stalled_leader;
 mod time;
 mod warnings;
 

@@ -9,8 +9,9 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use tidemill_placement::{Domain, Location};
 use tidemill_proto::meta::{SpreadStatus, SpreadWarning};
+use tidemill_types::disk::DiskCondition;
 
-use crate::{node::Node, service::peers};
+use crate::{node::Node, service::peers, types::NodeId};
 
 /// How often the leader asks the voters where they run and what their clocks show.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -24,6 +25,8 @@ pub(super) type Holders = BTreeSet<(Domain, String)>;
 pub(crate) struct Warnings {
     pub(super) ack_quorum: Option<Holders>,
     metadata_quorum: Option<Holders>,
+    /// The followers that last reported a stalled disk. The leader does not hand over to them.
+    pub(super) stalled_voters: BTreeSet<NodeId>,
 }
 
 fn names(holders: Option<&Holders>, domain: Domain) -> impl Iterator<Item = &str> {
@@ -82,7 +85,11 @@ pub(super) async fn follow_voters(node: &Node) {
                 response
             }
         });
-        for response in join_all(requests).await {
+        let responses = join_all(requests).await;
+        let stalled =
+            responses.iter().flatten().filter(|status| DiskCondition::from(status.disk()).is_sick());
+        node.duties.warnings.lock().stalled_voters = stalled.map(|status| status.node).collect();
+        for response in responses {
             match response {
                 Ok(status) => drop(known.insert(status.node, (status.node_name, status.zone))),
                 Err(error) => tracing::debug!(error, "cannot ask a voter for its node and zone"),

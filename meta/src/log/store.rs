@@ -8,7 +8,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use tidemill_runtime::{
-    io::{Disk, File},
+    io::{Disk, DiskWatchdog, File},
     world,
 };
 use tokio::{
@@ -198,6 +198,7 @@ impl LogStore {
     /// on the folder.
     pub(crate) fn open<K: Send + 'static>(
         disk: Arc<dyn Disk>,
+        watchdog: DiskWatchdog,
         dir: PathBuf,
         node: NodeId,
         keep: K,
@@ -241,7 +242,7 @@ impl LogStore {
         let store = Self { shared, jobs: Arc::new(Mutex::new(Some(jobs))), vote_writes };
         if world::simulated() {
             tokio::spawn(async move {
-                writer.run_inline(rx).await;
+                writer.run_inline(rx, watchdog).await;
                 drop(keep);
                 let _gone = ended.send(());
             });

@@ -3,7 +3,10 @@
 use std::{io, path::PathBuf, sync::Arc};
 
 use openraft::storage::IOFlushed;
-use tidemill_runtime::{io::Disk, world};
+use tidemill_runtime::{
+    io::{Disk, DiskWatchdog},
+    world,
+};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
@@ -49,7 +52,7 @@ impl Writer {
     }
 
     /// [`Self::run`] as a task, for a simulation, which has one thread.
-    pub(super) async fn run_inline(mut self, mut jobs: mpsc::Receiver<Job>) {
+    pub(super) async fn run_inline(mut self, mut jobs: mpsc::Receiver<Job>, watchdog: DiskWatchdog) {
         let mut carried = None;
         loop {
             let job = match carried.take() {
@@ -59,7 +62,9 @@ impl Writer {
                     None => return,
                 },
             };
+            let syncing = watchdog.begin("sync", &self.dir);
             world::disk_delay().await;
+            drop(syncing);
             carried = self.work(job, &mut jobs);
         }
     }

@@ -17,7 +17,7 @@ use tidemill_proto::meta::{
     change_members_response::Outcome,
 };
 use tidemill_runtime::audit::{self, Actor};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, disk::DiskCondition};
 use tonic::Status;
 
 use super::{MetaService, invalid, peers, proven_term, refuse, refuse_for_now};
@@ -181,11 +181,13 @@ async fn check_rest(
     let stay: Vec<NodeId> = voters.iter().copied().filter(|v| *v != leaving).collect();
     let asked = stay.iter().map(|id| async {
         if *id == node.id {
-            return true;
+            return !node.watchdog.condition().is_sick();
         }
         let known = nodes.get(id).map(|p| p.address.clone()).unwrap_or_default();
         let status = peers::status_of(node, &node.book.address(*id, &known)).await;
-        status.is_ok_and(|s| s.node == *id && s.last_log + NEARLY >= last)
+        status.is_ok_and(|s| {
+            s.node == *id && s.last_log + NEARLY >= last && !DiskCondition::from(s.disk()).is_sick()
+        })
     });
     let well = futures::future::join_all(asked).await.into_iter().filter(|well| *well).count();
     let needed = stay.len() / 2 + 1;

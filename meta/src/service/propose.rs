@@ -117,6 +117,9 @@ fn check_sender(command: &Command, session: SessionId) -> Result<(), Status> {
         Command::ReportBookies(_) => Some("ReportBookies"),
         Command::Assign(_) => Some("Assign"),
         Command::Evict(_) => Some("Evict"),
+        Command::Control(ControlCommand { action: ControlAction::SetStalled { .. }, .. }) => {
+            Some("SetStalled")
+        }
         _ => None,
     };
     match own {

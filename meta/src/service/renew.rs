@@ -34,10 +34,14 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         free_bytes: r.free_bytes,
     });
     let degraded = (role == Some(MemberRole::Broker)).then_some(r.degraded_ledgers);
-    let heard = Heard { session, member, report, degraded, can_write: !r.cannot_write };
+    let heard =
+        Heard { session, member, report, degraded, can_write: !r.cannot_write, disk: r.disk().into() };
     let outcome = match node.duties.renew(node, term, heard) {
         Renewal::Renewed(ttl) => {
             node.counters.renewals.inc();
+            if let Some(capacity) = r.capacity.filter(|_| role == Some(MemberRole::Bookie)) {
+                node.duties.placement.heard(member, capacity);
+            }
             node.duties.time.heard_session(member, r.wall_ms, arrived);
             Outcome::TtlMs(u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX))
         }

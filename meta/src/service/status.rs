@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use openraft::{ServerState, async_runtime::WatchReceiver};
 use tidemill_proto::meta::{LeaderHint, StatusResponse, Voter};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, disk::DiskCondition};
 use tonic::Status;
 
 use super::refuse;
@@ -15,7 +15,11 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
     // Raft serves no request while it writes a vote, and clients take a member for dead if its status is late.
     let has_members = node.raft.server_metrics().borrow_watched().membership_config.nodes().next().is_some();
     let initialized = has_members || node.raft.is_initialized().await.map_err(|e| stopping(&e))?;
-    let m = node.raft.metrics().borrow_watched().clone();
+    let mut m = node.raft.metrics().borrow_watched().clone();
+    let has_lost_the_lead = m.state.is_leader() && node.has_lost_the_lead();
+    if has_lost_the_lead {
+        m.state = ServerState::Follower;
+    }
     let role = match m.state {
         _ if !initialized => "uninitialized",
         ServerState::Learner => "learner",
@@ -25,11 +29,17 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         ServerState::Shutdown => return Err(stopping(&"this member is stopping")),
     };
     let (leader, address) = node.leader();
-    let (disk, folder) = (node.disk.clone(), node.dir.join("log"));
-    let log_bytes = tidemill_runtime::work::blocking(move || disk.list(&folder))
-        .await
-        .map_err(|e| stopping(&e))?
-        .map_or(0, |items| items.iter().map(|i| i.len).sum());
+    let condition = node.watchdog.condition();
+    // The status must not wait for a disk that hangs.
+    let log_bytes = if condition == DiskCondition::Working {
+        let (disk, folder) = (node.disk.clone(), node.dir.join("log"));
+        tidemill_runtime::work::blocking(move || disk.list(&folder))
+            .await
+            .map_err(|e| stopping(&e))?
+            .map_or(0, |items| items.iter().map(|i| i.len).sum())
+    } else {
+        0
+    };
     let membership = &m.membership_config;
     let voters = membership
         .voter_ids()
@@ -38,7 +48,7 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
             Voter { node: id, address: node.book.address(id, &peer.address), member: peer.member }
         })
         .collect();
-    let mut spread = node.duties.warnings.lock().status();
+    let mut spread = node.duties.warnings.lock().status().filter(|_| !has_lost_the_lead);
     if let Some(spread) = &mut spread {
         spread.warnings.extend(node.duties.time.warnings(node));
     }
@@ -62,6 +72,8 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         zone: node.config.zone.clone(),
         spread,
         wall_ms: Some(node.clock.realtime_ms()),
+        disk: tidemill_proto::meta::DiskCondition::from(condition).into(),
+        placement: node.duties.placement.status(),
         repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten(),
     })
 }

@@ -12,4 +12,5 @@ mod members;
 mod sessions;
 mod simulated;
 mod single;
+mod stalled;
 mod watch;

@@ -41,7 +41,8 @@ pub async fn observe_dependence(meta: &MetaClient, observed: &mut Observed) {
         let volume = nodes.and_then(|nodes| nodes.local.get(&claim_of(&member.name)));
         let is_cordoned = volume.is_some_and(|volume| volume.state == NodeState::Cordoned);
         let has_its_data = member.live && matches!(member.state.as_str(), "rw" | "ro" | "draining");
-        if has_its_data {
+        // A bookie whose disk hangs keeps its session, but is not ready.
+        if has_its_data && observed.pods.get(&member.name).is_none_or(|pod| pod.ready) {
             running.insert(id);
         }
         if (is_pending && member.state == "lost")

@@ -98,6 +98,7 @@ pub(super) static NETWORK_TOOLS: Need = Need::programs(
     &["ip", "nsenter", "mount"],
     "sudo apt-get install iproute2 util-linux mount",
 );
+pub(super) static STRACE: Need = Need::programs("strace", &["strace"], "sudo apt-get install strace");
 pub(super) static NODE_TOOLS: Need = Need::programs(
     "the programs of a Kubernetes node",
     &[

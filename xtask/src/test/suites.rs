@@ -9,7 +9,7 @@ use cargo_metadata::{Message, Package};
 
 use super::groups::{self, Group};
 use super::job::Job;
-use super::needs::{self, GIT, LUA, MINIO, NETWORK_TOOLS, Need, ROOT, SCRIPT, VALGRIND};
+use super::needs::{self, GIT, LUA, MINIO, NETWORK_TOOLS, Need, ROOT, SCRIPT, STRACE, VALGRIND};
 use super::{binaries, long};
 use crate::workspace::{FEATURES, Workspace};
 
@@ -41,8 +41,9 @@ pub(super) const PRIVILEGED: Special = Special {
         "health::disks::",
         "chaos::apart::",
         "cuts::",
+        "stalled_disks::",
     ],
-    needs: &[&ROOT, &NETWORK_TOOLS],
+    needs: &[&ROOT, &NETWORK_TOOLS, &STRACE],
 };
 pub(super) const INSTRUCTIONS: Special = Special {
     package: "tidemill-bench",

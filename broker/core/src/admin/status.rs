@@ -138,6 +138,7 @@ mod tests {
             repair: None,
             placement: None,
             warnings: None,
+            disk: tidemill_types::disk::DiskCondition::Working,
         }
     }
 

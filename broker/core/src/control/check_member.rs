@@ -1,6 +1,7 @@
 //! Decides whether a member can be restarted or removed now (operator rule 11).
 
 use futures::future::BoxFuture;
+use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::MetaTable;
 use tidemill_types::{
     BookieState, Member, MemberId, MemberRole, Revision,
@@ -56,12 +57,16 @@ impl Control {
             // The mirror must be at least as new as the ledgers that were counted.
             ctx.deadline.bound(self.metadata.mirror().at_least(revision)).await?;
             let quorum = self.admin.quorum_status(ctx).await?;
+            // The quorum marks no bookie while most of them hang, so they are asked too.
+            let is_bookie_restart = standing.is_some() && action == Action::Restart;
+            let disks = if is_bookie_restart { self.admin.bookie_disks(ctx).await? } else { Vec::new() };
             let mut reasons = Reasons::default();
             let table = self.metadata.mirror().table();
             match (table.member(id), standing) {
                 (Some(m), Some(s)) if m.role == MemberRole::Bookie => {
                     bookie(m, &s, action, &table, &mut reasons);
                     if action == Action::Restart {
+                        stalled_peers(m, &disks, &table, &mut reasons);
                         caught_up(&quorum, &table, &mut reasons);
                     }
                 }
@@ -97,6 +102,15 @@ fn bookie(m: &Member, s: &BookieStanding, action: Action, table: &MetaTable, rea
     reasons.count("UNDER_REPLICATED", s.under, "ledgers are under-replicated");
     reasons.count("UNDER_REPLICATED", s.with_dead, "ledgers use a bookie that is lost, in limbo or not live");
     reasons.count("UNCHECKED", s.unchecked, "ledgers are unchecked after a recovery");
+}
+
+/// A bookie whose disk hangs is no safe replica, although it has a session.
+fn stalled_peers(m: &Member, disks: &[(MemberId, DiskSpace)], table: &MetaTable, reasons: &mut Reasons) {
+    let says_so = |id: MemberId| disks.iter().any(|(bookie, disk)| *bookie == id && disk.is_stalled);
+    for peer in table.members_of(MemberRole::Bookie).filter(|p| p.id != m.id && (p.stalled || says_so(p.id)))
+    {
+        reasons.add("MEMBER_STATE", 1, format!("{} ({}) has a stalled disk", peer.name, peer.id));
+    }
 }
 
 /// Checks what writers are still resending, as each live broker last reported to the leader.
@@ -158,9 +172,13 @@ fn meta(id: MemberId, action: Action, q: &Quorum, reasons: &mut Reasons) {
     if q.voters.len() == 1 {
         return;
     }
-    let stay = q.reachable().into_iter().filter(|n| *n != own.node).count();
+    let is_stalled = |node: u64| q.statuses().any(|s| s.node == node && s.disk.is_sick());
+    let stay = q.reachable().into_iter().filter(|n| *n != own.node && !is_stalled(*n)).count();
     if stay < q.majority() {
-        let why = format!("{stay} of the other voters respond, {} are needed", q.majority());
+        let why = format!(
+            "{stay} of the other voters respond and have a working disk, {} are needed",
+            q.majority()
+        );
         reasons.add("QUORUM", u64::try_from(stay).unwrap_or(u64::MAX), why);
     }
     let Some(leader) = q.leader() else {

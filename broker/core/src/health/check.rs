@@ -38,13 +38,14 @@ impl Diagnostics {
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let (mut problems, others, isolated, damaged) = tokio::join!(
+            let (mut problems, others, isolated, damaged, stalled) = tokio::join!(
                 self.own_problems(ctx),
                 self.problems_of_others(ctx),
                 self.isolated_brokers(ctx),
-                self.damaged_bookies(ctx)
+                self.damaged_bookies(ctx),
+                self.stalled_quorum_members(ctx)
             );
-            for problem in others.into_iter().chain(isolated).chain(damaged) {
+            for problem in others.into_iter().chain(isolated).chain(damaged).chain(stalled) {
                 // Several brokers can report the same recovery point.
                 if !problems.contains(&problem) {
                     problems.push(problem);

@@ -24,6 +24,8 @@ pub(super) enum Subject {
     Queue(Option<GroupName>),
     Mirror(String),
     Bookie(String),
+    /// By its address.
+    QuorumMember(String),
     /// A background task of this broker.
     Task(&'static str),
 }
@@ -56,6 +58,7 @@ impl Finding {
             Subject::Queue(None) => "a queue".to_owned(),
             Subject::Mirror(ref name) => format!("mirror {name}"),
             Subject::Bookie(ref name) => format!("bookie {name}"),
+            Subject::QuorumMember(ref address) => format!("quorum member {address}"),
             Subject::Task(name) => format!("task \"{name}\" on broker {broker}"),
             Subject::Topic(id) => {
                 topic_name(id).map_or_else(|| "a topic".to_owned(), |name| format!("topic {name}"))

@@ -3,6 +3,7 @@
 
 mod check;
 mod damage;
+mod disks;
 mod finding;
 mod holds;
 mod known_bucket;

@@ -202,6 +202,7 @@ fn of_control(table: &MetaTable, action: &ControlAction, broker: &BrokerConfig) 
         // Members report these about themselves.
         | ControlAction::AdvertiseListeners { .. }
         | ControlAction::SetNode { .. }
+        | ControlAction::SetStalled { .. }
         | ControlAction::CheckEpoch => Vec::new(),
     };
     changes.into_iter().map(Some).collect()

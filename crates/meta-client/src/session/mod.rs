@@ -51,6 +51,8 @@ pub struct RenewalReport {
     pub cannot_write: bool,
     /// Bookies: above the high-water mark.
     pub read_only: bool,
+    /// Bookies: whether the disks finish their work.
+    pub disk: tidemill_types::disk::DiskCondition,
     /// Bookies: the size of the disks, and the rate of repairs.
     pub capacity: Option<crate::CapacityReport>,
 }

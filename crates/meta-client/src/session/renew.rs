@@ -121,6 +121,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
         degraded_ledgers: report.degraded_ledgers,
         cannot_write: report.cannot_write,
         read_only: report.read_only,
+        disk: tidemill_proto::meta::DiskCondition::from(report.disk).into(),
         capacity: report.capacity,
     };
     let limit = client.config.give_up_after;

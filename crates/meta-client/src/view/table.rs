@@ -379,6 +379,7 @@ mod tests {
                 lanes: Vec::new(),
                 free_bytes: 0,
                 restarting: false,
+                stalled: false,
             })
         };
         let id = |index| PartitionId { topic: TopicId(1), index };

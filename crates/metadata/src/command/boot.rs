@@ -138,6 +138,7 @@ impl State {
             lanes: spec.lanes.clone(),
             free_bytes: 0,
             restarting: false,
+            stalled: false,
         };
         self.put_member(member, out);
         if let Some(rebuild) = self.running_rebuild().filter(|_| !has_served) {

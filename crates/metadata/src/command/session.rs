@@ -107,6 +107,7 @@ impl State {
             free_bytes: spec.free_bytes,
             restarting: false,
             node: known.map_or_else(String::new, |m| m.node.clone()),
+            stalled: false,
         };
         self.counters.next_session += 1;
         self.sessions.insert(session, Arc::new(Session::new(spec.id, spec.role)));
@@ -159,7 +160,7 @@ impl State {
     pub(crate) fn end_session(&mut self, session: SessionId, out: &mut Vec<Change>) {
         let Some(ended) = self.sessions.remove(&session) else { return };
         if let Some(m) = self.member(ended.member) {
-            let member = Member { session: None, ..m.clone() };
+            let member = Member { session: None, stalled: false, ..m.clone() };
             self.put_member(member, out);
         }
         if ended.role == MemberRole::Broker {

@@ -85,14 +85,14 @@ impl State {
         let is_dead = |id: &MemberId| {
             *id != bookie
                 && self.member(*id).is_none_or(|m| {
-                    m.session.is_none() || matches!(m.state, BookieState::Limbo | BookieState::Lost)
+                    !m.is_working() || matches!(m.state, BookieState::Limbo | BookieState::Lost)
                 })
         };
         let mut s = BookieStanding {
             named: self.named_count(bookie),
             other_writable: count(
                 self.members()
-                    .filter(|m: &&Member| m.is_writable_bookie() && m.session.is_some() && m.id != bookie),
+                    .filter(|m: &&Member| m.is_writable_bookie() && m.is_working() && m.id != bookie),
             ),
             largest_copies: self
                 .topics()

@@ -12,6 +12,7 @@ mod tier;
 use std::sync::Arc;
 
 use tidemill_types::meta::{Change, Command, ControlAction, ControlCommand, Rejection, Reply, Request};
+use tidemill_types::meta::{Compaction, CompactionStep, MERGE_LEVEL};
 use tidemill_types::restore::{ImportScope, RestoreCommand};
 use tidemill_types::tier::{Garbage, TIER_LEVEL, TierKey, TierRecord};
 use tidemill_types::{
@@ -192,12 +193,16 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::SetNode { .. }, .. }) => {
             tidemill_types::NODES_LEVEL
         }
+        Command::Control(ControlCommand { action: ControlAction::SetStalled { .. }, .. }) => {
+            tidemill_types::disk::STALLED_LEVEL
+        }
         Command::Control(ControlCommand { action: ControlAction::ChangeSchemas(_), .. }) => {
             tidemill_types::schema::SCHEMAS_LEVEL
         }
         Command::Control(ControlCommand { action: ControlAction::ApplyCheckedTopics(_), .. })
         | Command::DeleteRecords { .. } => tidemill_types::protection::PROTECTION_LEVEL,
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
+        Command::Compact(Compaction { step: CompactionStep::Merge { .. }, .. }) => MERGE_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
         Command::Restore(RestoreCommand::RaiseGeneration { .. }) => {
             tidemill_types::generation::GENERATION_LEVEL

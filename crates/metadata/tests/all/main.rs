@@ -34,6 +34,7 @@ mod schemas;
 mod sessions;
 mod size;
 mod snapshot;
+mod stalled;
 mod tenants;
 mod tier;
 mod topics;

@@ -198,6 +198,7 @@ fn members(table: &BookieTable) -> Vec<Member> {
             lanes: Vec::new(),
             free_bytes: b.free_bytes,
             restarting: b.restarting,
+            stalled: false,
         })
         .collect()
 }

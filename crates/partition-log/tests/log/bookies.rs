@@ -333,8 +333,14 @@ impl Transport for Network {
         let has_headroom = self.bookie(&target).has_headroom.load(Ordering::SeqCst);
         let spare_headroom_bytes = self.bookie(&target).spare_headroom_bytes.load(Ordering::SeqCst);
         let (total_bytes, free_bytes, damaged_segments) = (1 << 30, 0, 0);
-        let space =
-            DiskSpace { total_bytes, free_bytes, has_headroom, spare_headroom_bytes, damaged_segments };
+        let space = DiskSpace {
+            total_bytes,
+            free_bytes,
+            has_headroom,
+            spare_headroom_bytes,
+            damaged_segments,
+            is_stalled: false,
+        };
         async move { Some(space) }.boxed()
     }
 

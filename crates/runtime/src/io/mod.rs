@@ -20,6 +20,7 @@ mod sim;
 mod staging;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 
 use std::{
     fmt, io,
@@ -35,6 +36,7 @@ pub use real::RealDisk;
 #[cfg(any(test, feature = "test-util"))]
 pub use sim::{CrashPlan, Fault, OpKind, SimDisk};
 pub use staging::Gathered;
+pub use watchdog::{DiskWatchdog, Operation};
 
 /// Bytes of a block, of which [`File::write_blocks_at`] writes whole ones: no disk in use has larger logical blocks.
 pub const BLOCK: u64 = 4_096;

@@ -92,6 +92,15 @@ pub enum ControlAction {
     /// `ApplyTopics` that can also change a topic which stays protected. Each element may name the topic and the version for
     /// which the sender has checked that the change deletes no records. Requires feature level 18.
     ApplyCheckedTopics(Vec<(TopicWish, Option<(TopicId, Version)>)>),
+    /// Stores whether a bookie's disk hangs. Only the leader proposes it. Requires feature level 18.
+    SetStalled {
+        /// The bookie.
+        bookie: MemberId,
+        /// The session in which it reported its disk, which must still be live.
+        session: crate::SessionId,
+        /// Whether the disk hangs.
+        stalled: bool,
+    },
 }
 
 /// The policy for a topic that already exists and is unclaimed.

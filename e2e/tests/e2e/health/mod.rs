@@ -19,6 +19,7 @@ mod quorum;
 mod rebuild;
 mod restore;
 mod restored_queues;
+mod stalled_disks;
 mod survivor;
 
 use anyhow::{Context, Result, anyhow};

@@ -1,5 +1,7 @@
 //! Workers on a standard and a FIFO queue while brokers are killed, with the history checker.
 
+mod stalled_disks;
+
 use std::{
     collections::BTreeSet,
     sync::{
@@ -145,43 +147,69 @@ impl Load {
     }
 }
 
+/// Twenty workers on a standard and a FIFO queue.
+struct Workers {
+    loads: [Arc<Load>; 2],
+    tasks: JoinSet<Result<()>>,
+    finished: mpsc::UnboundedReceiver<()>,
+}
+
+impl Workers {
+    async fn start(cluster: &Cluster) -> Result<Self> {
+        let config =
+            ClientConfig { timeout: Duration::from_secs(60), ..ClientConfig::new([cluster.server()]) };
+        let queues = Client::connect(config).await?.queues();
+        let loads = [
+            Load::fill(queues.clone(), "jobs", false, 400).await?,
+            Load::fill(queues, "ordered", true, 200).await?,
+        ];
+        let ((progress, finished), mut tasks) = (mpsc::unbounded_channel(), JoinSet::new());
+        for (worker, load) in (0..20).zip(loads.iter().cycle()) {
+            tasks.spawn(load.clone().work(worker, progress.clone()));
+        }
+        Ok(Self { loads, tasks, finished })
+    }
+
+    async fn make_progress(&mut self) -> Result<()> {
+        for _ in 0..50 {
+            timeout(LIMIT, self.finished.recv()).await.context("the workers make no progress")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the queues are empty, and checks their histories.
+    async fn finish(self) -> Result<()> {
+        let Self { loads, mut tasks, finished: _still_open } = self;
+        let finish = async {
+            for load in &loads {
+                while !load.is_empty(load.name).await {
+                    if let Some(ended) = tasks.try_join_next() {
+                        ended??;
+                    }
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                }
+                load.stop.store(true, Ordering::Relaxed);
+            }
+            tasks.join_all().await.into_iter().collect::<Result<()>>()?;
+            for load in &loads {
+                load.check().await?;
+            }
+            anyhow::Ok(())
+        };
+        timeout(LIMIT, finish).await.context("the queues do not drain")?
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn twenty_workers_finish_every_job_while_brokers_are_killed() -> Result<()> {
     let mut cluster = Cluster::start(Options { brokers: 3, ..Options::default() })?;
-    let config = ClientConfig { timeout: Duration::from_secs(60), ..ClientConfig::new([cluster.server()]) };
-    let queues = Client::connect(config).await?.queues();
-    let loads = [
-        Load::fill(queues.clone(), "jobs", false, 400).await?,
-        Load::fill(queues, "ordered", true, 200).await?,
-    ];
-    let ((progress, mut finished), mut workers) = (mpsc::unbounded_channel(), JoinSet::new());
-    for (worker, load) in (0..20).zip(loads.iter().cycle()) {
-        workers.spawn(load.clone().work(worker, progress.clone()));
-    }
+    let mut workers = Workers::start(&cluster).await?;
     for broker in ["broker-0", "broker-1", "broker-2"] {
-        for _ in 0..50 {
-            timeout(LIMIT, finished.recv()).await.context("the workers make no progress")?;
-        }
+        workers.make_progress().await?;
         let pid = cluster.pid(broker)?;
         cluster.kill(broker)?;
         tokio::task::block_in_place(|| cluster.restarted(broker, pid))?;
     }
-    let finish = async {
-        for load in &loads {
-            while !load.is_empty(load.name).await {
-                if let Some(ended) = workers.try_join_next() {
-                    ended??;
-                }
-                tokio::time::sleep(Duration::from_millis(200)).await;
-            }
-            load.stop.store(true, Ordering::Relaxed);
-        }
-        workers.join_all().await.into_iter().collect::<Result<()>>()?;
-        for load in &loads {
-            load.check().await?;
-        }
-        anyhow::Ok(())
-    };
-    timeout(LIMIT, finish).await.context("the queues do not drain")??;
+    workers.finish().await?;
     cluster.stop()
 }

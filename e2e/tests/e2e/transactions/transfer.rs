@@ -1,6 +1,8 @@
 //! Workers turn orders into debits and credits while workers, brokers and bookies are killed and frozen. The test runs each kind of
 //! fault once, or repeats them for two minutes with `cargo xtask test --full`.
 
+mod stalled_disks;
+
 use std::{
     collections::BTreeMap,
     fs::{self, File},
@@ -81,7 +83,12 @@ impl Worker {
 #[test]
 fn every_order_is_booked_once_while_workers_brokers_and_bookies_fail() -> Result<()> {
     let set = vec!["broker.internal-partitions=2".to_owned()];
-    let mut cluster = Cluster::start(Options { brokers: 2, set, ..Options::default() })?;
+    book_orders(Options { brokers: 2, set, ..Options::default() }, inject_faults)
+}
+
+/// Runs the workers during `faults`, and then checks the bookings.
+fn book_orders(options: Options, faults: fn(&Cluster, &mut [Worker]) -> Result<()>) -> Result<()> {
+    let mut cluster = Cluster::start(options)?;
     for topic in ["orders", "debits", "credits"] {
         run(&cluster, &format!("topic create {topic} --partitions 4"), "")?.ok()?;
     }
@@ -89,7 +96,7 @@ fn every_order_is_booked_once_while_workers_brokers_and_bookies_fail() -> Result
     let done = AtomicBool::new(false);
     let orders = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_orders(&cluster, &done));
-        let injected = inject_faults(&cluster, &mut workers);
+        let injected = faults(&cluster, &mut workers);
         done.store(true, Ordering::Relaxed);
         let orders = writer.join().map_err(|_| anyhow!("the writer panicked"))?;
         injected.and(orders)

@@ -912,6 +912,14 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: TidemillDiskStalled
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+          summary: A disk of {{ $labels.member }} has stalled.
+        expr: tidemill_bookie_disk_stalled > 0 or tidemill_meta_disk_stalled > 0
+        for: 1m
+        labels:
+          severity: critical
       - alert: TidemillQuorumHasNoLeader
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader

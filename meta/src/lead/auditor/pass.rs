@@ -8,17 +8,27 @@ use std::{
 
 use tidemill_ledger::{
     BookieTable,
-    core::repair::{Copies, Job, Needs, job, needs},
+    core::repair::{Copies, Job, Needs, job, needs, needs_among},
 };
 use tidemill_metadata::State;
-use tidemill_proto::meta::RepairStatus;
+use tidemill_proto::meta::{CapacityReport, PlacementStatus, RepairStatus};
 use tidemill_types::{
     BookieId, BookieState, EntryId, FragmentSeq, LedgerId, LedgerRecord, LedgerState, NODES_LEVEL, Offset,
     Repair, Version,
     meta::{Command, FinishRepair, RepairOutcome, StartRepair},
 };
 
-use super::{crowding::Crowding, lost::Away, moves::Moves, progress::Progress, replacements::Replacements};
+use super::{
+    balance::{BALANCE_LEVEL, Balance},
+    crowding::Crowding,
+    drains::Drains,
+    loads::Loads,
+    lost::Away,
+    moves::Moves,
+    progress::Progress,
+    replacements::Replacements,
+    stored::{Stored, by_urgency},
+};
 use crate::lead::warnings::Holders;
 
 /// Commands of one pass; the rest waits for the next one.
@@ -38,6 +48,8 @@ const WORKER_AWAY: Duration = Duration::from_secs(30);
 /// Pause after something did not succeed, doubled up to the second one.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
+/// After this many failed repairs of a ledger in a row, its replica may go to a worse zone.
+const TRIES_IN_ZONE: u32 = 3;
 
 /// Times and bounds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,6 +62,8 @@ pub(super) struct Settings {
     pub(super) per_bookie: usize,
     /// All replicas of a closed ledger are compared so often.
     pub(super) compare_every: Duration,
+    /// The smallest difference between two bookies that starts balancing. `None` turns balancing off.
+    pub(super) balance_min_bytes: Option<u64>,
 }
 
 /// What is remembered within a term.
@@ -58,6 +72,15 @@ pub(super) struct Memory {
     pub(super) settings: Settings,
     away: Away,
     pub(super) moves: Moves,
+    pub(super) balance: Balance,
+    drains: Drains,
+    /// What the bookies last reported.
+    pub(super) capacities: BTreeMap<BookieId, CapacityReport>,
+    /// Those of the current pass.
+    pub(super) loads: Loads,
+    /// The table of the current pass in which the bookies that have just left count as live. A drain waits for them, because it would
+    /// misplace replicas during a restart.
+    expected: Option<BookieTable>,
     pub(super) replacements: Replacements,
     progress: Progress,
     /// Since when an owner has been expected to roll.
@@ -103,6 +126,7 @@ pub(super) struct Pass {
     pub(super) recoveries: Vec<(LedgerId, Offset)>,
     pub(super) table: Arc<BookieTable>,
     pub(super) report: RepairStatus,
+    pub(super) placement: PlacementStatus,
     /// The nodes and zones that hold an ack quorum.
     pub(super) holders: Holders,
 }
@@ -131,14 +155,24 @@ impl Memory {
             *busy.entry(r.target).or_default() += 1;
         }
         let waits = std::mem::take(&mut self.waits);
-        let (mut crowding, mut movable) = (Crowding::new(state, &table), Vec::new());
-        for l in state.ledgers() {
-            let is_whole = self.ledger(state, &table, l, now, &waits, &mut busy, &mut pass);
+        let ledgers = by_urgency(state, &table);
+        self.loads = Loads::new(&table, &ledgers, &self.capacities);
+        self.balance.see(state, &mut self.loads, self.settings.grace, now);
+        self.drains.see(&table, &self.loads, now);
+        let returning = self.away.within(self.settings.grace, now);
+        self.expected = (!returning.is_empty()).then(|| BookieTable::clone(&table).with_live(&returning));
+        let (mut crowding, mut movable, mut lasting) = (Crowding::new(state, &table), Vec::new(), Vec::new());
+        for stored in ledgers {
+            let l = stored.ledger;
+            let is_whole = self.ledger(state, &table, stored, now, &waits, &mut busy, &mut pass);
             let is_movable = crowding.note(l) && l.state == LedgerState::Closed;
             if is_whole && is_movable {
                 movable.push(l);
             } else if is_whole {
                 self.unpause(l.id);
+            }
+            if is_whole && stored.lasts {
+                lasting.push(stored);
             }
         }
         self.start_looks(state, &mut pass);
@@ -156,8 +190,14 @@ impl Memory {
             pass.report.in_progress > 0 || pass.commands.iter().any(|c| matches!(c, Command::StartRepair(_)));
         // Bookies of an older version would abandon a move.
         if !is_repairing && state.feature_level() >= NODES_LEVEL {
+            movable.sort_unstable_by_key(|l| l.id);
             self.start_moves(&movable, &mut busy, now, &mut pass);
         }
+        if !is_repairing && !self.loads.is_any_draining() && state.feature_level() >= BALANCE_LEVEL {
+            self.start_balancing(state, &lasting, &mut busy, now, &mut pass);
+        }
+        let drains = self.drains.status(state, &table, &self.loads, &self.capacities, now);
+        pass.placement = PlacementStatus { drains, moves: self.balance.moves() };
         pass
     }
 
@@ -172,16 +212,14 @@ impl Memory {
         &mut self,
         state: &State,
         table: &BookieTable,
-        l: &LedgerRecord,
+        stored: Stored<'_>,
         now: Duration,
         waits: &HashMap<LedgerId, Duration>,
         busy: &mut BTreeMap<BookieId, usize>,
         pass: &mut Pass,
     ) -> bool {
-        // A ledger that is only in object storage has no replicas.
-        let Some(partition) = state.partition(l.partition).filter(|_| !l.is_tier_only()) else {
-            return false;
-        };
+        let l = stored.ledger;
+        let Some(partition) = state.partition(l.partition) else { return false };
         let linked = partition.chain.iter().find(|c| c.ledger == l.id);
         if linked.is_none() && l.epoch < partition.epoch {
             // In no chain and of an older epoch: nobody can link it any more (M23), so nothing was ever added to it.
@@ -216,21 +254,16 @@ impl Memory {
             }
             return false;
         }
+        let drained_since = self.drains.planned_since(l, table);
         let replacing = self.replacements.table_for(l, table);
         let table = replacing.as_ref().unwrap_or(table);
         let pause = self.pauses.get(&l.id).copied().filter(|p| p.seq == l.fragment_seq);
-        let per_bookie = self.settings.per_bookie;
-        let room = |b: BookieId| {
-            busy.get(&b).copied().unwrap_or(0) < per_bookie && table.get(b).is_some_and(|b| b.live)
-        };
-        let other = |b: BookieId| room(b) && pause.is_none_or(|p| p.target != Some(b));
-        let mut n = needs(l, table, copies, other);
-        if n.copies == Copies::Busy && pause.is_some_and(|p| p.target.is_some()) {
-            // A repair has failed, so the replica matters more than its node or the topic's pools.
-            n = needs(l, &table.clone().without_preferences(), copies, other);
-        }
-        if n.copies == Copies::Busy {
-            n = needs(l, table, copies, room);
+        let expected = self.expected.as_ref().filter(|_| drained_since.is_some() && replacing.is_none());
+        let mut n = self.needs(l, table, expected.unwrap_or(table), copies, pause, busy);
+        // The owner drops what the bucket has. It is copied only if that takes too long, as when the bucket is unreachable.
+        if stored.is_offloaded && drained_since.is_some_and(|at| now.saturating_sub(at) < self.settings.grace)
+        {
+            n.copies = Copies::Busy;
         }
         let is_complete = self.complete.get(&l.id) == Some(&(l.version, members(l, table)));
         n.look = replacing.is_none() && ((n.look && !is_complete) || self.incomplete.contains(&l.id));
@@ -271,21 +304,57 @@ impl Memory {
             }
         }
         if pause.is_none_or(|p| p.until <= now) && pass.commands.len() < COMMANDS {
-            self.act(l, n, now, busy, pass);
+            self.act(stored, n, now, busy, pass);
         }
         false
     }
 
+    /// Chooses among the bookies that are live in `expected`. The more often the repair has failed, the less its placement matters.
+    fn needs(
+        &self,
+        l: &LedgerRecord,
+        table: &BookieTable,
+        expected: &BookieTable,
+        copies: usize,
+        pause: Option<Pause>,
+        busy: &BTreeMap<BookieId, usize>,
+    ) -> Needs {
+        let failed = pause.and_then(|p| p.target);
+        let room = |b: BookieId| {
+            busy.get(&b).copied().unwrap_or(0) < self.settings.per_bookie
+                && table.get(b).is_some_and(|b| b.live)
+        };
+        let other = |b: BookieId| room(b) && failed != Some(b);
+        let mut n = needs_among(l, expected, copies, &|best, leaving| {
+            let mut receivers = self.loads.receivers(best, leaving, l.length.unwrap_or(0));
+            receivers.retain(|b| other(*b));
+            receivers
+        });
+        if n.copies == Copies::Busy && failed.is_some() {
+            let mut relaxed = table.clone().without_preferences();
+            if pause.is_some_and(|p| p.failures + 1 >= TRIES_IN_ZONE) {
+                relaxed = relaxed.without_zones();
+            }
+            n = needs(l, &relaxed, copies, other);
+            if n.copies == Copies::Busy {
+                n = needs(l, table, copies, room);
+            }
+        }
+        n
+    }
+
     fn act(
         &mut self,
-        l: &LedgerRecord,
+        stored: Stored<'_>,
         n: Needs,
         now: Duration,
         busy: &mut BTreeMap<BookieId, usize>,
         pass: &mut Pass,
     ) {
+        let l = stored.ledger;
         match n.copies {
             Copies::Target { bookie, limbo_count } => {
+                self.loads.assign(stored, bookie);
                 *busy.entry(bookie).or_default() += 1;
                 // Taken back by the change of the ensemble that ends it; until then the next try waits.
                 self.pause(l.id, l.fragment_seq, Some(bookie), now);
@@ -341,6 +410,8 @@ impl Memory {
         let gone = |b: BookieId| {
             table.get(b).is_none_or(|b| matches!(b.state, BookieState::Lost | BookieState::Retired))
                 || self.away.longer(b, WORKER_AWAY, now)
+                // It has a session, but its disk hangs.
+                || (table.get(b).is_some_and(|b| !b.live) && !self.away.longer(b, Duration::ZERO, now))
         };
         gone(repair.target)
             || gone(repair.worker)

@@ -25,7 +25,14 @@ pub(super) fn disk(seed: u64) -> Arc<SimDisk> {
 }
 
 pub(super) fn open(disk: &Arc<SimDisk>) -> Result<(LogStore, oneshot::Receiver<()>), MetaStartError> {
-    LogStore::open(disk.clone(), DIR.into(), 7, (), Box::new(|_| {}))
+    LogStore::open(
+        disk.clone(),
+        tidemill_runtime::io::DiskWatchdog::default(),
+        DIR.into(),
+        7,
+        (),
+        Box::new(|_| {}),
+    )
 }
 
 pub(super) fn entry(term: u64, index: u64, len: usize) -> Entry {

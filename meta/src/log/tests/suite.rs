@@ -21,7 +21,15 @@ impl StoreBuilder<TypeConfig, LogStore, MachineStore, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, MachineStore), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let disk = Arc::new(RealDisk);
-        let (log, _) = LogStore::open(disk.clone(), dir.path().into(), 1, (), Box::new(|_| {})).unwrap();
+        let (log, _) = LogStore::open(
+            disk.clone(),
+            tidemill_runtime::io::DiskWatchdog::default(),
+            dir.path().into(),
+            1,
+            (),
+            Box::new(|_| {}),
+        )
+        .unwrap();
         let (folder, current) = SnapshotFolder::open(disk, dir.path()).unwrap();
         let store = MachineStore::open(Machine::new(), Arc::new(folder), current, dir.path()).unwrap();
         Ok((dir, log, store))

@@ -41,7 +41,7 @@ const PLAIN: [&str; 9] = ["bool", "u8", "u16", "u32", "u64", "i16", "i32", "i64"
 const BY_HAND: [(&str, &str); 3] = [
     (
         "Member",
-        "In the byte of `restarting`, bit 0x40 is set if `node` is present. An empty node is omitted.",
+        "In the byte of `restarting`, bit 0x40 is set if `node` is present, and bit 0x20 holds `stalled`. An empty node is omitted.",
     ),
     (
         "TopicConfig",

@@ -76,7 +76,9 @@ fn named<'a>(types: &Types, name: &str, bytes: &'a [u8]) -> anyhow::Result<&'a [
     match &types.get(name).context("no such type")?.body {
         Body::Same(of) => value(types, of, bytes),
         Body::Fields(fields) if name == "Member" && fields.iter().any(|f| f.name == "node") => {
-            let [plain @ .., _restarting, node] = &fields[..] else { anyhow::bail!("too few fields") };
+            let [plain @ .., _restarting, node, _stalled] = &fields[..] else {
+                anyhow::bail!("too few fields")
+            };
             let (flags, rest) = take(plain.iter().try_fold(bytes, |b, f| value(types, &f.of, b))?, 1)?;
             if flags[0] & 0x40 == 0 { Ok(rest) } else { value(types, &node.of, rest) }
         }

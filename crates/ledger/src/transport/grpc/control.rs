@@ -179,6 +179,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
         has_headroom: info.has_headroom,
         spare_headroom_bytes: info.spare_headroom_bytes,
         damaged_segments: info.damaged_segments,
+        is_stalled: info.is_stalled,
     })
 }
 

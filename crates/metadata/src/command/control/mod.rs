@@ -9,6 +9,7 @@ mod listeners;
 mod node;
 mod purge;
 mod restart;
+mod stalled;
 mod tombstone;
 
 use tidemill_types::meta::{Change, ControlAction, ControlCommand, ControlReply, Rejection};
@@ -79,6 +80,9 @@ impl State {
             ControlAction::ChangeMirror { name, change } => self.change_mirror(name, change, out),
             ControlAction::SetNode { bookie, incarnation, node } => {
                 self.set_node(*bookie, *incarnation, node, out)
+            }
+            ControlAction::SetStalled { bookie, session, stalled } => {
+                self.set_stalled(*bookie, *session, *stalled, out)
             }
             ControlAction::ChangeSchemas(change) => self.change_schemas(change),
             ControlAction::PutUser(user) => self.put_user(user),
