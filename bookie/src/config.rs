@@ -67,8 +67,11 @@ pub struct BookieConfig {
     pub pack_entries: bool,
     /// Whether the files of removed segments are overwritten by new ones, which makes small syncs cheaper. Default: true.
     pub reuse_segments: bool,
-    /// Rate limit for all re-replication to this bookie, in bytes per second. Default: 32 MiB.
+    /// Rate limit for all re-replication to this bookie, in bytes per second. Default: 0, which is no limit.
     pub repair_bytes_per_second: u64,
+    /// Rate limit for the replicas that move here to balance the bookies or to improve the spread, in bytes per second.
+    /// Default: 32 MiB.
+    pub balance_bytes_per_second: u64,
     /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
     /// seconds. Default: 10 minutes.
     pub gc_pass_ms: u64,
@@ -108,6 +111,7 @@ impl Default for BookieConfig {
             pack_entries: true,
             reuse_segments: true,
             repair_bytes_per_second: defaults::REPAIR_BYTES_PER_SECOND,
+            balance_bytes_per_second: defaults::BALANCE_BYTES_PER_SECOND,
             gc_pass_ms: u64::try_from(defaults::GC_PASS.as_millis()).unwrap_or(600_000),
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),
             scrub_bytes_per_second: defaults::SCRUB_BYTES_PER_SECOND,
@@ -213,7 +217,7 @@ impl BookieConfig {
             ("control-queue", self.control_queue as u64),
             ("first-touch-reads", self.first_touch_reads as u64),
             ("rewrite-bytes-per-second", self.rewrite_bytes_per_second),
-            ("repair-bytes-per-second", self.repair_bytes_per_second),
+            ("balance-bytes-per-second", self.balance_bytes_per_second),
             ("gc-pass-ms", self.gc_pass_ms),
             ("scrub-interval-ms", self.scrub_interval_ms),
             ("scrub-bytes-per-second", self.scrub_bytes_per_second),
@@ -301,6 +305,7 @@ mod tests {
         assert!(refused(|c| c.listen = "0.0.0.0:1".parse().unwrap()).contains("advertise"));
         assert!(refused(|c| c.node = "n".repeat(254)).contains("node"));
         assert!(refused(|c| c.gc_pass_ms = 0).contains("gc-pass-ms"));
+        assert!(refused(|c| c.balance_bytes_per_second = 0).contains("balance-bytes-per-second"));
         assert!(refused(|c| c.disk_reserve_bytes = 4096).contains("disk-reserve-bytes"));
     }
 

@@ -38,6 +38,7 @@ mod start;
 mod tasks;
 mod touch;
 mod waits;
+mod write_latency;
 
 pub use boot::word;
 pub use config::BookieConfig;

@@ -51,6 +51,10 @@ pub struct MetaConfig {
     pub repairs_per_bookie: usize,
     /// Time between comparisons of all replicas of each closed ledger, in milliseconds. Default: 7 days.
     pub compare_every_ms: u64,
+    /// Whether closed ledgers move from the fullest to the emptiest bookies of a zone and pool. Default: true.
+    pub balance: bool,
+    /// The smallest difference between two bookies that starts such moves, in bytes. Default: 8 MiB.
+    pub balance_min_bytes: u64,
 }
 
 fn ms(d: Duration) -> u64 {
@@ -78,6 +82,8 @@ impl Default for MetaConfig {
             repair_grace_ms: ms(defaults::REPAIR_GRACE),
             repairs_per_bookie: defaults::REPAIRS_PER_BOOKIE,
             compare_every_ms: ms(defaults::COMPARE_EVERY),
+            balance: true,
+            balance_min_bytes: defaults::BALANCE_MIN_BYTES,
         }
     }
 }

@@ -15,6 +15,7 @@ mod check;
 mod config;
 mod contact;
 mod counters;
+mod drain_gauges;
 mod elections;
 mod error;
 mod identity;

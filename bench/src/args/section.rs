@@ -30,6 +30,8 @@ pub(crate) enum Section {
     Partitions,
     /// Uploads to MinIO and reads from it. Needs `minio` on the path.
     Offload,
+    /// The rate of a drain as a share of the disk's, idle and under writes.
+    Drain,
     /// Catch-up and lag of a mirror.
     Mirror,
     /// Writes, reads and latency beside Pulsar.

@@ -28,6 +28,18 @@ fn nameless(dir: &Path) -> anyhow::Result<Arc<dyn File>> {
     Ok(file)
 }
 
+/// The bytes per second of one writer that appends the largest groups to a new file, and syncs each.
+pub(crate) fn write_rate(dir: &Path, bytes: u64) -> anyhow::Result<f64> {
+    let (file, groups) = (nameless(dir)?, bytes.div_ceil(GROUP));
+    let group = vec![0x5a; usize::try_from(GROUP)?];
+    let begin = Instant::now();
+    for n in 0..groups {
+        file.write_blocks_at(&[&group[..]], n * GROUP)?;
+        file.sync_data()?;
+    }
+    Ok((groups * GROUP) as f64 / begin.elapsed().as_secs_f64())
+}
+
 /// Waits until small syncs have met no stall for two seconds, for ten at most: a disk goes on with removals and full loads after they
 /// have returned, with pauses between its stalls.
 pub(crate) fn settle(dir: &Path) -> anyhow::Result<()> {

@@ -4,6 +4,7 @@ mod alone;
 mod batches;
 mod defaults;
 mod delayed;
+mod drain;
 mod idle;
 mod keyed;
 mod logs;
@@ -59,6 +60,7 @@ impl Section {
             Self::Idle => ("idle", idle::METHOD, Alone(idle::measure)),
             Self::Partitions => ("partitions", alone::PARTITIONS, Alone(alone::partitions)),
             Self::Offload => ("offload", alone::OFFLOAD, Alone(alone::offload)),
+            Self::Drain => ("drain", drain::METHOD, Alone(drain::measure)),
             Self::Mirror => ("mirror", alone::MIRROR, Alone(alone::mirror)),
             Self::Pulsar => ("pulsar", logs::PULSAR, Alone(logs::pulsar)),
         }

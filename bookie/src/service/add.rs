@@ -156,7 +156,6 @@ impl Reader {
         if adds.is_empty() {
             return;
         }
-        self.core.count_add_of_others();
         let counters = &self.core.counters;
         let bytes = adds.iter().map(|a| a.entry.len()).sum::<usize>();
         counters.adds.inc_by(adds.len() as u64);

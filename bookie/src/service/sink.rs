@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidemill_proto::bookie::AddResult;
 use tidemill_storage::{AckSink, AddOutcome};
+use tokio::time::Instant;
 
 use crate::{
     acks::Acks,
@@ -24,11 +25,19 @@ struct Parts {
     core: Arc<Core>,
     serving: Arc<Serving>,
     _budget: AddPermit,
+    arrived: Instant,
+}
+
+impl Drop for Parts {
+    fn drop(&mut self) {
+        let now = Instant::now();
+        self.core.write_latency.lock().record(self.arrived, now);
+    }
 }
 
 impl MessageSink {
     pub(crate) fn new(acks: Acks, core: Arc<Core>, serving: Arc<Serving>, budget: AddPermit) -> Self {
-        Self { parts: Arc::new(Parts { acks, core, serving, _budget: budget }) }
+        Self { parts: Arc::new(Parts { acks, core, serving, _budget: budget, arrived: Instant::now() }) }
     }
 
     /// As the engine wants it.

@@ -75,13 +75,37 @@ fn line(b: &v1::BookieNeeds) -> String {
     let first = b.needs.first().map_or_else(String::new, |n| {
         format!("; first: ledger {} of {}/{}, {}", n.ledger, n.topic, n.partition, n.why)
     });
+    let progress = b.drain.as_ref().map(|d| format!("; {}", drain_text(d))).unwrap_or_default();
     format!(
-        "bookie {} is {}: {} ledgers ({}) depend on it{first}\n",
+        "bookie {} is {}: {} ledgers ({}) depend on it{first}{progress}\n",
         name(b),
         state(b),
         b.ledgers,
         bytesize::ByteSize(b.bytes)
     )
+}
+
+/// The progress of a drain, or the estimate for one.
+pub(super) fn drain_text(d: &v1::DrainStatus) -> String {
+    let time = humantime::format_duration(Duration::from_secs(d.remaining_ms.div_ceil(1_000)));
+    let basis = if d.measured { "" } else { " (not measured yet)" };
+    let estimate = format!("about {time} at {}/s{basis}", bytesize::ByteSize(d.bytes_per_second));
+    let left = d.remaining_bytes.saturating_add(d.offloaded_bytes);
+    let percent = d.moved_bytes.saturating_mul(100) / d.moved_bytes.saturating_add(left).max(1);
+    match (d.draining, d.stalled) {
+        (false, _) => format!("would take {estimate}"),
+        (true, _) if d.ledgers == 0 => "100% done".to_owned(),
+        (true, true) => format!("{percent}% done, stalled"),
+        (true, false) => format!("{percent}% done, time left: {estimate}"),
+    }
+}
+
+pub(super) fn drain_json(d: &v1::DrainStatus) -> serde_json::Value {
+    json!({
+        "bookie": d.bookie, "name": d.name, "draining": d.draining, "ledgers": d.ledgers,
+        "remainingBytes": d.remaining_bytes, "offloadedBytes": d.offloaded_bytes, "movedBytes": d.moved_bytes,
+        "remainingMs": d.remaining_ms, "bytesPerSecond": d.bytes_per_second, "measured": d.measured, "stalled": d.stalled,
+    })
 }
 
 /// For people: state, counts and what is in the way.
@@ -92,8 +116,9 @@ pub(super) fn text(b: &v1::BookieNeeds) -> String {
         .iter()
         .map(|n| vec![n.ledger.to_string(), format!("{}/{}", n.topic, n.partition), n.why.clone()])
         .collect();
+    let drain = b.drain.as_ref().map(|d| format!("drain: {}\n", drain_text(d))).unwrap_or_default();
     format!(
-        "name: {}\nid: {}\nstate: {}\nlive: {}\nnamed: {}\nledgers: {} ({} at most)\n\n{}",
+        "name: {}\nid: {}\nstate: {}\nlive: {}\nnamed: {}\nledgers: {} ({} at most)\n{drain}\n{}",
         escape(&m.name),
         m.id,
         m.state,
@@ -111,8 +136,30 @@ fn json_of(b: &v1::BookieNeeds) -> serde_json::Value {
         "name": m.name, "id": m.id, "state": m.state, "live": m.live, "address": m.address, "zone": m.zone,
         "node": m.node,
         "named": b.named, "ledgers": b.ledgers, "bytes": b.bytes,
+        "drain": b.drain.as_ref().map(drain_json),
         "needs": b.needs.iter().map(|n| json!({
             "ledger": n.ledger, "topic": n.topic, "partition": n.partition, "why": n.why,
         })).collect::<Vec<_>>(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_shows_its_estimate_and_then_its_progress() {
+        let mut drain = v1::DrainStatus {
+            ledgers: 3,
+            remaining_bytes: 300,
+            remaining_ms: 89_500,
+            bytes_per_second: 4,
+            ..Default::default()
+        };
+        assert_eq!(drain_text(&drain), "would take about 1m 30s at 4 B/s (not measured yet)");
+        (drain.draining, drain.measured, drain.moved_bytes) = (true, true, 100);
+        assert_eq!(drain_text(&drain), "25% done, time left: about 1m 30s at 4 B/s");
+        drain.stalled = true;
+        assert_eq!(drain_text(&drain), "25% done, stalled");
+    }
 }

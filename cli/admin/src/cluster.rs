@@ -84,6 +84,7 @@ fn print_status(
             "ledgers": r.ledgers, "oldestMs": r.oldest_ms, "bytes": r.bytes, "inProgress": r.in_progress,
             "etaMs": r.eta_ms, "stuck": r.stuck, "unlinked": r.unlinked, "divergent": r.divergent,
         })),
+        "drains": s.drains.iter().map(crate::bookie_drain::drain_json).collect::<Vec<_>>(),
         "offload": s.offload.as_ref().map(|o| json!({
             "url": o.url, "healthy": o.healthy, "reason": o.reason, "error": o.error, "catalogMs": o.catalog_ms,
             "restoredFrom": o.restored_from, "offsetsMoved": o.offsets_moved,
@@ -205,7 +206,14 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
             n => format!("{n} ledgers depend on it"),
         };
         let state = if m.state == "ro" { "read-only" } else { &m.state };
-        text.push_str(&format!("  {} ({}) is {state}: {needed}\n", escape(&m.name), m.id));
+        let drain = s.drains.iter().find(|d| d.draining && d.bookie == m.id && d.ledgers > 0);
+        let progress = drain.map(|d| format!("; {}", crate::bookie_drain::drain_text(d))).unwrap_or_default();
+        text.push_str(&format!("  {} ({}) is {state}: {needed}{progress}\n", escape(&m.name), m.id));
+    }
+    let estimates = s.drains.iter().filter(|d| !d.draining && d.remaining_bytes > 0);
+    if let Some(d) = estimates.max_by_key(|d| d.remaining_ms) {
+        let estimate = crate::bookie_drain::drain_text(d);
+        text.push_str(&format!("longest drain:             {} {estimate}\n", escape(&d.name)));
     }
     text
 }

@@ -26,6 +26,8 @@ use crate::{
 const RECORD: ByteSize = ByteSize::kib(1);
 /// Ledgers of a bookie are repaired side by side: there have to be some.
 const LEDGER_BYTES: &str = "16777216";
+/// A bookie copies at full speed once nobody has written to it for five seconds.
+const UNTIL_IDLE: Duration = Duration::from_secs(6);
 
 /// Flags of `bench repair`.
 #[derive(Clone, Debug, Args)]
@@ -39,6 +41,9 @@ pub(crate) struct RepairArgs {
     /// Number of partitions per temporary topic.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     partitions: u32,
+    /// Drain without the background load, and measure no latency.
+    #[arg(long)]
+    idle: bool,
     #[command(flatten)]
     beside: BesideArgs,
     /// Print the report as JSON.
@@ -73,7 +78,9 @@ pub(super) async fn run(args: &RepairArgs, bench: Bench<'_>) -> Result<String, C
         "copiedBytes": copied,
         "bytesPerSecond": per_second(copied, took),
     });
-    beside.add_to(&mut report);
+    if !args.idle {
+        beside.add_to(&mut report);
+    }
     if args.json { json_text(&report) } else { Ok(text(&report)) }
 }
 
@@ -89,11 +96,15 @@ async fn round(
     let records = args.bytes.as_u64().div_ceil(RECORD.as_u64());
     let fill = LoadArgs { record_bytes: RECORD, ..args.beside.fill(topic, args.partitions, records) };
     bench.write(&fill, bench.stop).await?;
-    beside.calm().await?;
+    if args.idle {
+        tokio::time::sleep(UNTIL_IDLE).await;
+    } else {
+        beside.calm().await?;
+    }
     let fullest = fullest(bench.client).await?;
     let id = fullest.member.map(|m| m.id).unwrap_or_default();
     bench.client.admin().drain_bookie(&id, false).await?;
-    let emptied = empty(bench, beside, &id, fullest.bytes).await;
+    let emptied = empty(bench, (!args.idle).then_some(beside), &id, fullest.bytes).await;
     // Whatever came of it: it was writable before.
     let undone = bench.client.admin().drain_bookie(&id, true).await;
     let emptied = emptied?;
@@ -117,7 +128,7 @@ async fn fullest(client: &Client) -> Result<v1::BookieNeeds, CliError> {
 /// Measures from the first copy on, until nothing needs the bookie.
 async fn empty(
     bench: Bench<'_>,
-    beside: &mut Beside<'_>,
+    beside: Option<&mut Beside<'_>>,
     bookie: &str,
     bytes: u64,
 ) -> Result<Emptied, CliError> {
@@ -130,19 +141,24 @@ async fn empty(
     let begin = Instant::now();
     let copied = async {
         bench.until((PATIENCE, "the repairs did not finish"), async || ask(|b| b.named == 0).await).await?;
-        Ok(begin.elapsed())
+        Ok::<_, CliError>(begin.elapsed())
     };
     let short = "a drain finished before write latency could be measured; increase --bytes";
-    Ok(Emptied { took: beside.during(short, copied).await?, bytes })
+    let took = match beside {
+        Some(beside) => beside.during(short, copied).await?,
+        None => copied.await?,
+    };
+    Ok(Emptied { took, bytes })
 }
 
 fn text(r: &Value) -> String {
     let n = |v: &Value| v.as_u64().unwrap_or_default();
+    let latency = if r["ackLatencyUs"].is_null() { String::new() } else { beside::text(r, "repair") };
     format!(
         "bench repair: {} bookies emptied, {} copied in {}: {}/s\n",
         r["settings"]["rounds"],
         bytes(n(&r["copiedBytes"])),
         beside::total_time(r),
         bytes(n(&r["bytesPerSecond"])),
-    ) + &beside::text(r, "repair")
+    ) + &latency
 }

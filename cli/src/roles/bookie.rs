@@ -60,7 +60,14 @@ impl Role for Bookie {
             "Pack small batches into blocks when a segment is rewritten, which saves space and speeds up replays",
         ),
         ("reuse-segments", "Reuse the files of removed segments, which makes small writes cheaper"),
-        ("repair-bytes-per-second", "Maximum rate at which repairs copy data to this bookie, per second"),
+        (
+            "repair-bytes-per-second",
+            "Maximum rate at which repairs and drains copy data to this bookie, per second; 0 disables the limit",
+        ),
+        (
+            "balance-bytes-per-second",
+            "Maximum rate at which data moves to this bookie to balance or spread replicas, per second",
+        ),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];
 

@@ -37,6 +37,8 @@ impl Role for Meta {
         ),
         ("compare-every-ms", "Interval between comparisons of each closed ledger's replicas"),
         ("repairs-per-bookie", "Maximum number of concurrent repairs per bookie"),
+        ("balance", "Move stored data from the fullest to the emptiest bookies of each zone and pool"),
+        ("balance-min-bytes", "Smallest difference between two bookies that starts balancing"),
         (
             "purge-wait-ms",
             "How long the quorum's clock must be past a deleted topic's deadline before the topic is purged",

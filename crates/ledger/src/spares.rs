@@ -1,7 +1,9 @@
-//! Chooses spare bookies so that no node holds an ack quorum.
+//! Chooses spare bookies by the same [`Rank`] as the bookies of a new ledger.
 
-use tidemill_placement::{Domain, Excess, Location, is_expected};
-use tidemill_types::{BookieId, LedgerRecord, Replication};
+use std::cmp::Reverse;
+
+use tidemill_placement::{Domain, Excess, Location, Rank, is_expected};
+use tidemill_types::{BookieId, BookieState, LedgerRecord, Replication};
 
 use crate::{BookieInfo, BookieTable};
 
@@ -33,7 +35,14 @@ impl BookieTable {
         self.iter().filter(|b| is_expected(b.state)).map(BookieInfo::location).collect()
     }
 
-    /// As [`Self::spares`], but first those that put no ack quorum on one node, and among them those of the topic's pools.
+    /// As [`Self::spares_for`] where the ledger is not known: without pools, and with the default ack quorum.
+    #[must_use]
+    pub fn spares(&self, ensemble: &[BookieId], failed: &[BookieId]) -> Vec<BookieInfo> {
+        let (staying, ack_quorum) = (self.locations(ensemble, failed), Replication::default().ack_quorum);
+        self.ranked(ensemble, &|spare| Rank::of(spare.location(), false, &staying, ack_quorum))
+    }
+
+    /// The writable, live bookies that may replace `failed` in `ensemble`. The best rank comes first, and then the most free space.
     #[must_use]
     pub fn spares_for(
         &self,
@@ -42,22 +51,26 @@ impl BookieTable {
         failed: &[BookieId],
     ) -> Vec<BookieInfo> {
         let staying = self.locations(ensemble, failed);
-        let mut spares = self.spares(ensemble, failed);
-        spares.sort_by_key(|spare| self.rank(record, &staying, spare));
+        self.ranked(ensemble, &|spare| self.rank(record, &staying, spare))
+    }
+
+    fn ranked(&self, ensemble: &[BookieId], rank: &dyn Fn(&BookieInfo) -> Rank) -> Vec<BookieInfo> {
+        let is_spare = |b: &&BookieInfo| b.state == BookieState::Rw && b.live && !ensemble.contains(&b.id);
+        let mut spares: Vec<BookieInfo> = self.iter().filter(is_spare).cloned().collect();
+        spares.sort_by_cached_key(|b| (rank(b), Reverse(b.free_bytes), b.id));
         spares
     }
 
-    /// The order of [`Self::spares_for`]; less is better.
-    pub(crate) fn rank(
-        &self,
-        record: &LedgerRecord,
-        staying: &[Location<'_>],
-        spare: &BookieInfo,
-    ) -> (bool, bool) {
-        (
-            Domain::Node.is_crowded(spare.location(), staying, record.ack_quorum),
-            !self.preferred(record.partition.topic).contains(&spare.id),
-        )
+    /// How well `bookie` suits a replica of this ledger beside those that are `staying`.
+    pub(crate) fn rank(&self, record: &LedgerRecord, staying: &[Location<'_>], bookie: &BookieInfo) -> Rank {
+        let is_preferred = self.preferred(record.partition.topic).contains(&bookie.id);
+        Rank::of(bookie.location(), is_preferred, staying, record.ack_quorum)
+    }
+
+    /// Whether two bookies are in the same zone, or both in none.
+    #[must_use]
+    pub fn share_zone(&self, a: BookieId, b: BookieId) -> bool {
+        self.get(a).map(|a| &a.zone) == self.get(b).map(|b| &b.zone)
     }
 
     /// A writer's ensemble change: the members to replace, and at most one spare for each, none of them `unusable`.

@@ -7,6 +7,7 @@ mod ensemble;
 mod partitions;
 mod pins;
 mod preference;
+mod rank;
 mod spread;
 
 pub use ensemble::{Shortage, choose_ensemble, is_expected};
@@ -15,4 +16,5 @@ pub use pins::{OWNER_PARTITIONS, PIN_LIST, Pins};
 pub use preference::{
     BOOKIE_POOLS, NAME_LIST, OWNER_BROKERS, OWNER_ZONES, Preference, is_name_list, pool_of,
 };
+pub use rank::Rank;
 pub use spread::{Domain, Excess, Location};

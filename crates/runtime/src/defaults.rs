@@ -50,12 +50,12 @@ pub const LOST_AFTER: Duration = Duration::from_secs(3600);
 pub const COMPARE_EVERY: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Repairs that the auditor gives a bookie at once.
 pub const REPAIRS_PER_BOOKIE: usize = 16;
-/// Bytes a second that repairs write to a bookie to which nobody else writes.
-pub const REPAIR_BYTES_PER_SECOND: u64 = 32 << 20;
-/// While others write, one part in so many of that rate, and of the time.
-pub const REPAIR_SHARE: u32 = 4;
-/// However long a piece takes, not less than one part in so many of that rate: 100 GiB in 7 h.
-pub const REPAIR_LEAST_SHARE: u32 = 8;
+/// The limit of the bytes per second that repairs write to a bookie. There is none, because they adapt to the writers' latency.
+pub const REPAIR_BYTES_PER_SECOND: u64 = 0;
+/// The limit of the bytes per second that moves write to a bookie. They are not urgent: 100 GiB take under an hour.
+pub const BALANCE_BYTES_PER_SECOND: u64 = 32 << 20;
+/// Bookies that differ by fewer bytes count as balanced, so that a cluster with hardly any data moves none.
+pub const BALANCE_MIN_BYTES: u64 = 8 << 20;
 
 /// Size of a segment file, bytes.
 pub const SEGMENT_BYTES: u64 = 256 << 20;

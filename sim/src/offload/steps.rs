@@ -129,6 +129,7 @@ impl World {
             open_has_snapshot: true,
             now_ms: 0,
             full: &[],
+            draining: &[],
             skip: &[],
         };
         let id = Uuid::from_u128(u128::from(self.uploads) + 1);

@@ -2,6 +2,9 @@
 //! them, copies what it lacks from the other members, and ends them. A restart finds them again: nothing is kept here.
 
 mod local;
+mod meter;
+mod moves;
+mod pace;
 mod remote;
 mod run;
 mod timeouts;
@@ -15,7 +18,7 @@ use tidemill_types::{
     LedgerId,
     meta::{Answer, Query},
 };
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::Instant};
 
 use self::{run::Worker, timeouts::Timeouts, turns::Turns};
 use crate::{
@@ -25,14 +28,16 @@ use crate::{
 
 /// Between two looks for work.
 const LOOK: Duration = Duration::from_secs(1);
-/// Repairs at once; the rate of all of them together is bounded.
-const AT_ONCE: usize = 4;
+/// The same for a moment after a repair has finished, because the auditor is about to assign the next ones.
+const EAGER_LOOK: Duration = Duration::from_millis(100);
+/// Repairs at once, so that some read while others write. They share one pace.
+const AT_ONCE: usize = 8;
 /// Records of one look: the auditor gives a bookie fewer.
 const PAGE: u32 = 100;
 
 /// Works until it is dropped, which ends repairs that are under way: they are found again.
 pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
-    let turns = Turns::new(core.config.repair_bytes_per_second);
+    let turns = Turns::new(&core.config, core.write_latency.clone(), core.copy_rate.clone());
     let worker = Arc::new(Worker {
         core,
         client,
@@ -43,9 +48,11 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
     });
     let mut jobs: JoinSet<(LedgerId, bool)> = JoinSet::new();
     let mut working: HashSet<LedgerId> = HashSet::new();
+    let mut finished_at: Option<Instant> = None;
     loop {
+        let is_eager = finished_at.is_some_and(|at| at.elapsed() < LOOK);
         tokio::select! {
-            () = next_look(&worker.client) => {}
+            () = next_look(&worker.client, is_eager) => {}
             Some(done) = jobs.join_next() => {
                 let Ok((ledger, finished)) = done else {
                     // One that panicked is not known by its ledger: all are dropped and found again.
@@ -55,6 +62,7 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
                 };
                 working.remove(&ledger);
                 worker.core.counters.repairs_running.set(count(working.len()));
+                finished_at = finished.then(Instant::now);
                 // The next one at once, unless this one failed: it would be tried again without a pause.
                 if !finished {
                     continue;
@@ -85,7 +93,10 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
 }
 
 /// The session's renewals report when there may be work, so an idle bookie reads nothing.
-async fn next_look(client: &MetaClient) {
+async fn next_look(client: &MetaClient, is_eager: bool) {
+    if is_eager {
+        return tokio::time::sleep(EAGER_LOOK).await;
+    }
     tokio::time::sleep(LOOK).await;
     if let Some(session) = client.session() {
         session.bookie_has_work().await;

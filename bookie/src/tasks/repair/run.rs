@@ -16,9 +16,11 @@ use tidemill_types::{
     BookieId, Entry, EntryId, LedgerId, LedgerRecord,
     meta::{Answer, Command, FinishRepair, Query, Rejection, Reply},
 };
+use tokio::time::Instant;
 
 use super::{
     local,
+    moves::{Purpose, RECHECK},
     remote::{self, Said},
     timeouts::Timeouts,
     turns::Turns,
@@ -26,7 +28,7 @@ use super::{
 use crate::shared::{Core, Serving};
 
 /// Entries under way at once. Bytes are bounded by the reads: one call's worth.
-const WINDOW: usize = 1_024;
+const WINDOW: usize = 4_096;
 /// Pause before a quorum that did not answer is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 /// The end of a given-up repair is told so many times; the auditor ends it otherwise.
@@ -58,7 +60,10 @@ struct Wishes {
 impl Worker {
     /// Runs until the repair is over, or dropped. True: it was finished.
     pub(super) async fn repair(&self, ledger: LedgerId) -> bool {
-        let mut core = RepairCore::new(self.serving.id, WINDOW, RepairRules::default());
+        let mut core = RepairCore::new(self.serving.id, WINDOW, RepairRules::default())
+            .with_silent(self.timeouts.slow());
+        // For a move: when it last checked that the ledger needs no repair.
+        let mut move_checked: Option<Instant> = None;
         let mut table = BookieTable::default();
         let mut copies = 1;
         let mut record = None;
@@ -84,17 +89,36 @@ impl Worker {
                 wishes.record = false;
                 record = self.record(ledger).await;
                 (table, copies) = self.surroundings(record.as_ref()).await;
-                table = self.replacing_read_only(record.as_ref(), &table, copies).await.unwrap_or(table);
+                move_checked = None;
+                if let Some(replacing) = self.replacing_read_only(record.as_ref(), &table, copies).await {
+                    table = replacing;
+                } else if let Some(record) = &record {
+                    let purpose = self.purpose(record, &table, copies).await;
+                    move_checked = (!matches!(purpose, Purpose::Repair)).then(Instant::now);
+                    match purpose {
+                        Purpose::Repair | Purpose::Spread => {}
+                        Purpose::Balance(source) => table = table.with_draining(source),
+                        Purpose::Outdated => {
+                            self.give_way(record).await;
+                            return false;
+                        }
+                    }
+                }
                 core.step(Input::Record(record.clone()), &table, copies, &mut out);
+            } else if move_checked.is_some_and(|at| at.elapsed() >= RECHECK) {
+                if !self.continues_move(ledger).await {
+                    return false;
+                }
+                move_checked = Some(Instant::now());
             } else if wishes.list {
                 wishes.list = false;
                 let held = local::held(&self.serving.engine, ledger).await;
                 core.step(Input::Listed(held), &table, copies, &mut out);
             } else if !wishes.writes.is_empty() {
-                let entries = std::mem::take(&mut wishes.writes);
+                let entries = piece_of(&mut wishes.writes, self.turns.piece(move_checked.is_some()));
                 let bytes = entries.iter().map(|e| e.bytes().len()).sum();
                 let write = local::add(&self.core, &self.serving, &entries);
-                let answers = self.turns.take(bytes, || self.core.adds_of_others(), write).await;
+                let answers = self.turns.take(bytes, move_checked.is_some(), write).await;
                 self.core.counters.repair_entries.inc_by(entries.len() as u64);
                 self.core.counters.repair_bytes.inc_by(bytes as u64);
                 for (e, answer) in entries.iter().zip(answers) {
@@ -103,7 +127,7 @@ impl Worker {
                 }
             } else if let Some((source, first, last)) = run_of(&mut wishes.reads) {
                 let at = (&table, self.serving.cluster);
-                let most = self.turns.piece(self.core.adds_of_others());
+                let (most, began) = (self.turns.read_bytes(move_checked.is_some()), Instant::now());
                 let read =
                     remote::read((&self.transport, &self.timeouts), at, source, ledger, (first, last), most);
                 let answers = match read.await {
@@ -115,6 +139,7 @@ impl Worker {
                         (first.0..=last.0).map(|e| (EntryId(e), ReadAnswer::Unknown(why))).collect()
                     }
                 };
+                self.turns.has_read(began.elapsed());
                 self.count_cross_zone(&table, source, &answers);
                 // The byte limit ended the answer early: the rest is asked for next.
                 let next = answers.last().map_or(first, |(e, _)| e.next());
@@ -147,7 +172,7 @@ impl Worker {
     }
 
     /// Reads until there is an answer.
-    async fn record(&self, ledger: LedgerId) -> Option<LedgerRecord> {
+    pub(super) async fn record(&self, ledger: LedgerId) -> Option<LedgerRecord> {
         loop {
             match self.client.ledger(ledger).await {
                 Ok(record) => return record,
@@ -158,7 +183,7 @@ impl Worker {
     }
 
     /// The members, and the copies that the topic wants.
-    async fn surroundings(&self, record: Option<&LedgerRecord>) -> (BookieTable, usize) {
+    pub(super) async fn surroundings(&self, record: Option<&LedgerRecord>) -> (BookieTable, usize) {
         let Some(record) = record else { return (BookieTable::default(), 1) };
         loop {
             let members = self.client.read(&Query::Members).await;
@@ -230,7 +255,7 @@ impl Worker {
         }
     }
 
-    async fn tell(&self, end: FinishRepair) {
+    pub(super) async fn tell(&self, end: FinishRepair) {
         for _ in 0..TELL_TRIES {
             match self.client.propose(Command::FinishRepair(end.clone())).await {
                 Ok(Ok(_)) => return,
@@ -242,6 +267,17 @@ impl Worker {
             }
         }
     }
+}
+
+/// Takes at most `max_bytes` off the front, or one larger entry. The pace may have slowed since they were read.
+fn piece_of(entries: &mut Vec<Entry>, max_bytes: u32) -> Vec<Entry> {
+    let mut bytes = 0;
+    let fitting = entries.iter().take_while(|entry| {
+        bytes += entry.bytes().len();
+        bytes <= max_bytes as usize
+    });
+    let count = fitting.count().max(1).min(entries.len());
+    entries.drain(..count).collect()
 }
 
 /// Takes the longest run of following entries from one source off the front.

@@ -8,20 +8,37 @@ use tidemill_types::BookieId;
 
 const SHORTEST: Duration = Duration::from_secs(10);
 const LONGEST: Duration = Duration::from_secs(320);
+/// A source counts as slow for this long after a slow read.
+const REMEMBERED: Duration = Duration::from_mins(5);
 
 /// Shared by all repairs of a bookie, so that a repair that starts again does not repeat the timeouts.
 #[derive(Debug, Default)]
-pub(super) struct Timeouts(Mutex<HashMap<BookieId, Duration>>);
+pub(super) struct Timeouts(Mutex<HashMap<BookieId, (Duration, tokio::time::Instant)>>);
 
 impl Timeouts {
+    /// The sources that a new repair should ask last.
+    pub(super) fn slow(&self) -> Vec<BookieId> {
+        let all = self.0.lock();
+        let mut slow: Vec<_> =
+            all.iter().filter(|(_, (_, at))| at.elapsed() < REMEMBERED).map(|(id, _)| *id).collect();
+        slow.sort_unstable();
+        slow
+    }
+
     /// Waits for a read. Returns `None` if it times out. A source without a session is probably down, and gets no extra time.
     pub(super) async fn run<T>(&self, source: &BookieInfo, read: impl Future<Output = T>) -> Option<T> {
-        let timeout = self.0.lock().get(&source.id).copied().filter(|_| source.live).unwrap_or(SHORTEST);
+        let timeout = self
+            .0
+            .lock()
+            .get(&source.id)
+            .map(|(timeout, _)| *timeout)
+            .filter(|_| source.live)
+            .unwrap_or(SHORTEST);
         let start = tokio::time::Instant::now();
         let result = tokio::time::timeout(timeout, read).await.ok();
         let next = (2 * start.elapsed()).max(timeout / 2).min(LONGEST);
         if next > SHORTEST {
-            self.0.lock().insert(source.id, next);
+            self.0.lock().insert(source.id, (next, tokio::time::Instant::now()));
         } else {
             self.0.lock().remove(&source.id);
         }

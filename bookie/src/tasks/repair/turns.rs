@@ -1,89 +1,182 @@
-//! Repairs take turns with those who write to this bookie: what is copied goes through the same lanes, and an add that comes behind it waits
-//! until it is on the disk.
-//!
-//! | | bytes of a piece | from one piece to the next |
-//! | --- | ---: | --- |
-//! | nobody writes | 1 MiB | as the configured rate says |
-//! | somebody writes | 256 KiB | four times as long as the piece took, within a quarter and an eighth of the rate |
-//!
-//! The eighth is a floor: as long as too few copies are left, the next loss may be one too many, however busy the others are.
+//! Repairs take turns with each other and with writers, because what they copy goes through the same lanes.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
-use tidemill_runtime::defaults::{REPAIR_LEAST_SHARE, REPAIR_SHARE};
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
-/// Bytes of a piece, or one larger entry.
-const ALONE: u32 = 1 << 20;
-/// Little beside the sync of the group in which it goes.
-const BESIDE_OTHERS: u32 = 256 << 10;
-/// Who wrote within this time is expected to go on.
-const QUIET_AFTER: Duration = Duration::from_secs(1);
+use super::{AT_ONCE, meter::Meter, pace::Pace};
+use crate::{config::BookieConfig, write_latency::WriteLatency};
+
+/// The largest piece, in bytes. It fills a commit group.
+const LARGEST: usize = 4 << 20;
+/// While nobody writes, one piece waits behind the one that a disk is syncing. Beside writers, a piece takes both slots.
+const SLOTS_PER_DISK: u32 = 2;
+/// Beside writers, repairs rest this long and this often, to learn the latency without them. The load may have changed.
+const REST: Duration = Duration::from_secs(1);
+const REST_EVERY: Duration = Duration::from_secs(20);
+/// Under a rate limit, pieces take about a quarter of a second, but have at least this many bytes.
+const LEAST_LIMITED: u32 = 64 << 10;
 
 /// Whose turn it is, for all repairs of a bookie together.
 #[derive(Debug)]
 pub(super) struct Turns {
-    bytes_per_second: u64,
-    /// When the next piece may be written. Held while one is, so that an add finds one of them before it at most.
-    next: tokio::sync::Mutex<Instant>,
-    heard: Mutex<Heard>,
+    latency: Arc<Mutex<WriteLatency>>,
+    copy_rate: Arc<AtomicU64>,
+    slots: Semaphore,
+    state: Mutex<State>,
 }
 
-/// The last that was heard of others.
-#[derive(Debug, Default)]
-struct Heard {
-    adds: u64,
-    at: Option<Instant>,
+#[derive(Debug)]
+struct State {
+    pace: Pace,
+    meter: Meter,
+    /// The configured limits of everything, and of moves.
+    all: Limit,
+    moves: Limit,
+    /// The end of the current pause or rest.
+    not_before: Instant,
+    /// When the last rest began, and when the last piece ended.
+    rested: Option<Instant>,
+    written: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Limit {
+    /// 0 is no limit.
+    bytes_per_second: u64,
+    next: Instant,
+}
+
+impl Limit {
+    /// Returns when these bytes may be written.
+    fn reserve(&mut self, bytes: usize) -> Instant {
+        let due = self.next.max(Instant::now());
+        let micros = (bytes as u64).saturating_mul(1_000_000).checked_div(self.bytes_per_second);
+        self.next = due + Duration::from_micros(micros.unwrap_or(0));
+        due
+    }
+
+    fn piece(&self) -> u32 {
+        match self.bytes_per_second {
+            0 => u32::MAX,
+            rate => u32::try_from(rate / 4).unwrap_or(u32::MAX).max(LEAST_LIMITED),
+        }
+    }
+}
+
+impl State {
+    fn limited(&self, bytes: u32, is_move: bool) -> u32 {
+        bytes.min(self.all.piece()).min(if is_move { self.moves.piece() } else { u32::MAX })
+    }
+}
+
+/// Ends a copy for [`WriteLatency`], also if the repair is dropped.
+struct Copying<'a>(&'a Mutex<WriteLatency>);
+
+impl Drop for Copying<'_> {
+    fn drop(&mut self) {
+        self.0.lock().copy_ends(Instant::now());
+    }
 }
 
 impl Turns {
-    /// At most so many bytes a second; 0 counts as 1.
-    pub(super) fn new(bytes_per_second: u64) -> Self {
-        let next = tokio::sync::Mutex::new(Instant::now());
-        Self { bytes_per_second: bytes_per_second.max(1), next, heard: Mutex::default() }
+    /// The measured rate is stored in `copy_rate`.
+    pub(super) fn new(
+        config: &BookieConfig,
+        latency: Arc<Mutex<WriteLatency>>,
+        copy_rate: Arc<AtomicU64>,
+    ) -> Self {
+        let now = Instant::now();
+        // All repairs together hold at most half as much as a disk's queue.
+        let largest = (config.add_queue_bytes / (2 * AT_ONCE)).min(LARGEST);
+        let state = State {
+            pace: Pace::new(u32::try_from(largest).unwrap_or(u32::MAX)),
+            meter: Meter::default(),
+            all: Limit { bytes_per_second: config.repair_bytes_per_second, next: now },
+            moves: Limit { bytes_per_second: config.balance_bytes_per_second, next: now },
+            not_before: now,
+            rested: None,
+            written: None,
+        };
+        let slots = Semaphore::new(config.data_dirs.len().max(1) * SLOTS_PER_DISK as usize);
+        Self { latency, copy_rate, slots, state: Mutex::new(state) }
     }
 
-    /// How much to copy at once. `adds`: what others have sent since the start, in any unit.
-    pub(super) fn piece(&self, adds: u64) -> u32 {
-        if self.others(adds) { BESIDE_OTHERS } else { ALONE }
+    fn has_writers(&self) -> bool {
+        self.latency.lock().has_writers(Instant::now())
     }
 
-    /// Writes a piece when its turn has come. `adds` as above, asked when it is written.
-    pub(super) async fn take<T>(
-        &self,
-        bytes: usize,
-        adds: impl Fn() -> u64,
-        write: impl Future<Output = T>,
-    ) -> T {
-        let mut next = self.next.lock().await;
-        let due = (*next).max(Instant::now());
-        tokio::time::sleep_until(due).await;
-        let begin = Instant::now();
+    /// The most bytes to read at once. A move only improves the placement of a ledger that has all its replicas.
+    pub(super) fn read_bytes(&self, is_move: bool) -> u32 {
+        let has_writers = self.has_writers();
+        let state = self.state.lock();
+        state.limited(state.pace.read_bytes(has_writers), is_move)
+    }
+
+    pub(super) fn has_read(&self, took: Duration) {
+        self.state.lock().pace.has_read(took);
+    }
+
+    /// The most bytes to write at once.
+    pub(super) fn piece(&self, is_move: bool) -> u32 {
+        let has_writers = self.has_writers();
+        let state = self.state.lock();
+        state.limited(state.pace.piece(has_writers), is_move)
+    }
+
+    /// Writes a piece when its turn has come.
+    pub(super) async fn take<T>(&self, bytes: usize, is_move: bool, write: impl Future<Output = T>) -> T {
+        let ready = Instant::now();
+        if is_move {
+            let due = self.state.lock().moves.reserve(bytes);
+            wait_until(due).await;
+        }
+        let due = self.state.lock().all.reserve(bytes);
+        wait_until(due).await;
+        let has_writers = self.has_writers();
+        let _slots = self.slots.acquire_many(if has_writers { SLOTS_PER_DISK } else { 1 }).await;
+        if has_writers {
+            wait_until(self.next_beside_writers()).await;
+        }
+        self.latency.lock().copy_begins();
+        let (copying, began) = (Copying(&self.latency), Instant::now());
         let written = write.await;
-        *next = due + self.slot(bytes, begin.elapsed(), self.others(adds()));
+        drop(copying);
+
+        let (now, beside) = (Instant::now(), self.latency.lock().take_observed());
+        let mut state = self.state.lock();
+        let pause = state.pace.has_written(bytes, now.saturating_duration_since(began), beside);
+        (state.not_before, state.written) = (state.not_before.max(now + pause), Some(now));
+        if !is_move && let Some(rate) = state.meter.record(bytes, ready, now) {
+            self.copy_rate.store(rate, Ordering::Relaxed);
+        }
         written
     }
 
-    /// Whether somebody else writes.
-    fn others(&self, adds: u64) -> bool {
-        let now = Instant::now();
-        let mut heard = self.heard.lock();
-        if heard.adds != adds {
-            *heard = Heard { adds, at: Some(now) };
+    /// Starts a rest if one is due. Returns the end of the pause or rest.
+    fn next_beside_writers(&self) -> Instant {
+        let (now, is_known) = (Instant::now(), self.latency.lock().usual_p99().is_some());
+        let mut state = self.state.lock();
+        if is_known && state.written.is_none_or(|at| at + REST <= now) {
+            state.rested = Some(now);
+        } else if state.rested.is_none_or(|at| at + REST_EVERY <= now) {
+            (state.rested, state.not_before) = (Some(now), now + REST);
         }
-        heard.at.is_some_and(|at| now < at + QUIET_AFTER)
+        state.not_before
     }
+}
 
-    /// Time from the begin of a piece, which took so long, to the begin of the next one.
-    fn slot(&self, bytes: usize, took: Duration, others: bool) -> Duration {
-        let micros = (bytes as u64).saturating_mul(1_000_000) / self.bytes_per_second;
-        let alone = Duration::from_micros(micros);
-        if others {
-            (took * REPAIR_SHARE).clamp(alone * REPAIR_SHARE, alone * REPAIR_LEAST_SHARE)
-        } else {
-            alone
-        }
+/// A timer would round even a past time up to the next millisecond.
+async fn wait_until(due: Instant) {
+    if due > Instant::now() {
+        tokio::time::sleep_until(due).await;
     }
 }
 
@@ -95,56 +188,67 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// Copies for a while; each piece takes `took` to be written, and others send `adds` meanwhile. MiB a second.
-    async fn copied(turns: &Turns, sent: &Cell<u64>, adds: u64, took: Duration) -> u64 {
+    fn turns(repair_bytes_per_second: u64) -> Turns {
+        let config = BookieConfig { repair_bytes_per_second, ..BookieConfig::default() };
+        Turns::new(&config, Arc::new(Mutex::new(WriteLatency::new())), Arc::default())
+    }
+
+    /// Ten writes that have each taken this long.
+    fn write(turns: &Turns, took: Duration) {
+        let now = Instant::now();
+        for _ in 0..10 {
+            turns.latency.lock().record(now, now + took);
+        }
+    }
+
+    /// Copies to a disk of 250 MiB/s for a while, beside writes of this latency. Returns the MiB per second.
+    async fn copied(turns: &Turns, is_move: bool, latency: Option<Duration>) -> u64 {
         let (end, mut bytes) = (Instant::now() + Duration::from_secs(100), 0);
         while Instant::now() < end {
-            let piece = u64::from(turns.piece(sent.get()));
-            let write = async {
-                tokio::time::sleep(took).await;
-                sent.set(sent.get() + adds);
+            let piece = u64::from(turns.piece(is_move));
+            let copy = async {
+                tokio::time::sleep(Duration::from_millis(4 * piece / MIB)).await;
+                if let Some(took) = latency {
+                    write(turns, took);
+                }
             };
-            turns.take(usize::try_from(piece).unwrap_or(0), || sent.get(), write).await;
+            turns.take(usize::try_from(piece).unwrap(), is_move, copy).await;
             bytes += piece;
         }
         (bytes + 50 * MIB) / (100 * MIB)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_whole_rate_is_used_when_nobody_writes_and_a_share_of_it_when_somebody_does() {
-        let (turns, sent) = (Turns::new(32 * MIB), Cell::new(0));
-        let cases = [
-            (0, 20, 32, "nobody writes"),
-            (3, 2, 8, "a quarter on a fast disk"),
-            (3, 10, 6, "three times as much rest as work"),
-            (3, 50, 4, "an eighth on a disk that has too much to do"),
-            (0, 20, 32, "nobody writes any more"),
-        ];
-        for (adds, took, expected, why) in cases {
-            assert_eq!(copied(&turns, &sent, adds, Duration::from_millis(took)).await, expected, "{why}");
+    async fn a_repair_slows_down_only_while_writers_suffer() {
+        let (turns, ms) = (turns(0), Duration::from_millis);
+        assert!(copied(&turns, false, None).await > 230);
+        assert!((230..=250).contains(&(turns.copy_rate.load(Ordering::Relaxed) / MIB)));
+        tokio::time::sleep(REST).await;
+        for _ in 0..10 {
+            write(&turns, ms(4));
+        }
+        for (latency, expected) in [(5, 210..250), (9, 4..40), (5, 210..250)] {
+            let rate = copied(&turns, false, Some(ms(latency))).await;
+            assert!(expected.contains(&rate), "{rate} MiB/s beside writes of {latency} ms");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pieces_are_small_while_somebody_writes() {
-        let turns = Turns::new(32 * MIB);
-        assert_eq!(turns.piece(0), ALONE);
-        assert_eq!(turns.piece(1), BESIDE_OTHERS);
-        tokio::time::advance(QUIET_AFTER / 2).await;
-        assert_eq!(turns.piece(1), BESIDE_OTHERS);
-        tokio::time::advance(QUIET_AFTER / 2).await;
-        assert_eq!(turns.piece(1), ALONE);
+    async fn configured_rates_are_limits() {
+        for (limit, is_move, expected) in [(8, false, 8), (8, true, 8), (0, true, 32)] {
+            assert_eq!(copied(&turns(limit * MIB), is_move, None).await, expected);
+        }
     }
 
-    /// Two repairs at once are one load to those who write.
     #[tokio::test(start_paused = true)]
-    async fn one_piece_is_written_at_a_time() {
-        let (turns, writing) = (Turns::new(32 * MIB), Cell::new(0));
-        let write = || async {
+    async fn beside_writers_one_piece_is_written_at_a_time() {
+        let (turns, writing) = (turns(0), Cell::new(0));
+        write(&turns, Duration::ZERO);
+        let copy = || async {
             writing.set(writing.get() + 1);
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert_eq!(writing.replace(writing.get() - 1), 1);
         };
-        tokio::join!(turns.take(1, || 0, write()), turns.take(1, || 0, write()));
+        tokio::join!(turns.take(1, false, copy()), turns.take(1, false, copy()));
     }
 }

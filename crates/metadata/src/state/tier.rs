@@ -22,6 +22,12 @@ impl State {
         self.tiers.get(&partition).map_or_else(|| TierRecord::empty(partition), |t| TierRecord::clone(t))
     }
 
+    /// The object that holds a ledger, once it is uploaded.
+    #[must_use]
+    pub fn tier_segment(&self, partition: PartitionId, ledger: LedgerId) -> Option<&TierSegment> {
+        self.tiers.get(&partition)?.segment(ledger)
+    }
+
     /// The objects that have yet to be deleted, in key order.
     pub fn garbage(&self) -> impl Iterator<Item = &Garbage> {
         self.garbage.iter().map(|(_, g)| g)

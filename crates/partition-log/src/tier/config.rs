@@ -107,6 +107,13 @@ impl Policy {
         }
     }
 
+    /// Whether bookies drop an uploaded ledger sooner or later. A drain then drops it early instead of copying it.
+    #[must_use]
+    pub fn drops_local(&self) -> bool {
+        (self.enabled || self.always_drops_local)
+            && (self.local_time != LocalTime::Unlimited || self.local_bytes.is_some())
+    }
+
     /// Whether to seal an open ledger that has records. `backlog` is the number of sealed ledgers that wait for upload.
     #[must_use]
     pub fn seals(&self, bytes: u64, waited: Duration, short_of_space: bool, backlog: usize) -> bool {

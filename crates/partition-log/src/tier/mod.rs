@@ -201,6 +201,11 @@ impl Tier {
         let table = self.meta.bookies().borrow().clone();
         self.space.lock().full(table, config.min_free_bytes)
     }
+
+    pub(crate) fn draining_bookies(&self) -> Vec<BookieId> {
+        let table = self.meta.bookies().borrow().clone();
+        table.iter().filter(|b| b.state == tidemill_types::BookieState::Draining).map(|b| b.id).collect()
+    }
 }
 
 fn unexpected() -> MetaError {

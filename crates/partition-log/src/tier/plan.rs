@@ -33,6 +33,8 @@ pub struct Facts<'a> {
     pub now_ms: i64,
     /// Bookies that are short of space.
     pub full: &'a [BookieId],
+    /// Bookies that are being drained.
+    pub draining: &'a [BookieId],
     /// Ledgers to leave alone, because work on them has just failed.
     pub skip: &'a [LedgerId],
 }
@@ -120,8 +122,9 @@ impl Facts<'_> {
                 LocalTime::Unlimited => None,
             };
             let at_bytes = self.policy.local_bytes.map(|limit| limit.saturating_sub(newer_bytes));
-            let due =
-                at_ms.is_some_and(|at| at <= self.now_ms) || at_bytes.is_some_and(|at| at <= self.open_bytes);
+            let due = at_ms.is_some_and(|at| at <= self.now_ms)
+                || at_bytes.is_some_and(|at| at <= self.open_bytes)
+                || (self.policy.drops_local() && self.draining.iter().any(|bookie| ledger.names(*bookie)));
             if !due {
                 wait.until_ms = wait.until_ms.into_iter().chain(at_ms).min();
                 wait.open_bytes = wait.open_bytes.into_iter().chain(at_bytes).min();
@@ -205,6 +208,16 @@ mod tests {
     }
 
     fn decide_for(tier: &TierRecord) -> Action {
+        let ledgers = tier.segments.iter().map(|s| s.ledger_record(PARTITION, Epoch(1))).collect();
+        decide_with(tier, ledgers, LocalTime::Unlimited, &[])
+    }
+
+    fn decide_with(
+        tier: &TierRecord,
+        ledgers: Vec<LedgerRecord>,
+        local_time: LocalTime,
+        draining: &[BookieId],
+    ) -> Action {
         let partition = PartitionRecord {
             id: PARTITION,
             version: Version(1),
@@ -214,11 +227,10 @@ mod tests {
             chain: Vec::new(),
             log_start: Offset(0),
         };
-        let ledgers = tier.segments.iter().map(|s| s.ledger_record(PARTITION, Epoch(1))).collect();
         let policy = Policy {
             always_drops_local: false,
             enabled: true,
-            local_time: LocalTime::Unlimited,
+            local_time,
             local_bytes: None,
             seal_after: Duration::ZERO,
             seal_bytes: 0,
@@ -233,8 +245,28 @@ mod tests {
             open_has_snapshot: true,
             now_ms: 0,
             full: &[],
+            draining,
             skip: &[],
         })
+    }
+
+    #[test]
+    fn a_draining_bookie_drops_what_the_bucket_has_unless_it_is_to_stay_for_ever() {
+        let bookie = tidemill_types::MemberId(uuid::Uuid::from_u128(1));
+        let tier = TierRecord { segments: vec![segment(1, 0, 1)], ..TierRecord::empty(PARTITION) };
+        let mut ledger = tier.segments[0].ledger_record(PARTITION, Epoch(1));
+        let ensemble = vec![bookie];
+        ledger.fragments.push(tidemill_types::Fragment {
+            first_entry: EntryId::FIRST,
+            ensemble,
+            under: vec![],
+        });
+        let drops = |local_time, draining: &[BookieId]| {
+            matches!(decide_with(&tier, vec![ledger.clone()], local_time, draining), Action::DropLocal(_))
+        };
+        assert!(drops(LocalTime::AfterUpload(1_000), &[bookie]));
+        assert!(!drops(LocalTime::AfterUpload(1_000), &[]));
+        assert!(!drops(LocalTime::Unlimited, &[bookie]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Copies are made again: lost bookies, wiped disks, drained bookies, forgotten segments. At the end all replicas of every
 //! closed ledger are read from every bookie and compared byte by byte.
 
+mod balance;
 mod damage;
 mod drain;
 mod forced;

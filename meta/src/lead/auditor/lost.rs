@@ -27,6 +27,11 @@ impl Away {
         self.0.is_empty()
     }
 
+    /// The bookies that have been away for less than this time.
+    pub(super) fn within(&self, time: Duration, now: Duration) -> Vec<BookieId> {
+        self.0.keys().copied().filter(|bookie| !self.longer(*bookie, time, now)).collect()
+    }
+
     /// Whether a bookie has been away for so long.
     pub(super) fn longer(&self, bookie: BookieId, than: Duration, now: Duration) -> bool {
         self.0.get(&bookie).is_some_and(|since| now.saturating_sub(*since) >= than)

@@ -6,10 +6,13 @@
 //! it within the grace is recovered from here.
 
 mod access;
+mod balance;
 mod compare;
 mod crowding;
 mod divergence;
+mod drains;
 mod findings;
+mod loads;
 mod lost;
 mod moves;
 mod pass;
@@ -17,6 +20,7 @@ mod progress;
 mod recover;
 mod replacements;
 mod run;
+mod stored;
 #[cfg(test)]
 mod tests;
 

@@ -8,8 +8,8 @@ use tidemill_types::{BookieId, BookieState, Incarnation, LedgerId, LedgerRecord}
 use super::pass::{Memory, Pass, start};
 
 /// Moves in progress in the cluster, and to one bookie. The bookie also limits the bytes per second.
-const MAX_MOVES: usize = 32;
-const MAX_MOVES_PER_BOOKIE: usize = 4;
+pub(super) const MAX_MOVES: usize = 32;
+pub(super) const MAX_MOVES_PER_BOOKIE: usize = 4;
 /// Ledgers for which one pass searches a target.
 const MAX_SEARCHES: usize = 256;
 
@@ -35,6 +35,21 @@ impl Moves {
 }
 
 impl Memory {
+    /// Whether a bookie has been up for the grace period.
+    pub(super) fn is_steady(&self, bookie: BookieId, now: Duration) -> bool {
+        self.moves
+            .steady
+            .get(&bookie)
+            .is_some_and(|(_, since)| now.saturating_sub(*since) >= self.settings.grace)
+    }
+
+    /// Replicas that differ never move, because they are evidence for an administrator.
+    pub(super) fn may_move(&self, ledger: &LedgerRecord, now: Duration) -> bool {
+        !self.is_paused(ledger, now)
+            && !self.divergent.contains_key(&ledger.id)
+            && ledger.fragments.iter().flat_map(|f| &f.ensemble).all(|b| self.is_steady(*b, now))
+    }
+
     /// Starts moves for some of `ledgers`, which need no repair and are in order of ID. `busy` counts the repairs by target.
     pub(super) fn start_moves(
         &mut self,
@@ -50,20 +65,11 @@ impl Memory {
                 return;
             }
             self.moves.cursor = Some(ledger.id);
-            let is_steady = |bookie: &BookieId| {
-                self.moves
-                    .steady
-                    .get(bookie)
-                    .is_some_and(|(_, since)| now.saturating_sub(*since) >= self.settings.grace)
-            };
-            // Replicas that differ are evidence for an administrator.
-            if self.is_paused(ledger, now)
-                || self.divergent.contains_key(&ledger.id)
-                || !ledger.fragments.iter().flat_map(|f| &f.ensemble).all(is_steady)
-            {
+            if !self.may_move(ledger, now) {
                 continue;
             }
-            let has_room = |bookie| is_steady(&bookie) && busy.get(&bookie).is_none_or(|n| *n < per_bookie);
+            let has_room =
+                |bookie| self.is_steady(bookie, now) && busy.get(&bookie).is_none_or(|n| *n < per_bookie);
             if let Some(target) = move_target(ledger, &pass.table, has_room) {
                 *busy.entry(target.id).or_default() += 1;
                 self.pause(ledger.id, ledger.fragment_seq, Some(target.id), now);

@@ -52,6 +52,7 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         lost_after: Duration::from_millis(node.config.lost_after_ms),
         per_bookie: node.config.repairs_per_bookie,
         compare_every: Duration::from_millis(node.config.compare_every_ms),
+        balance_min_bytes: node.config.balance.then_some(node.config.balance_min_bytes),
     });
     let comparisons = Arc::new(Semaphore::new(COMPARES));
     let begin = Instant::now();
@@ -68,6 +69,7 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
             continue;
         }
         let (state, now) = (node.machine.state(), begin.elapsed());
+        memory.capacities = node.duties.placement.capacities(&state);
         let looked = tidemill_runtime::work::blocking(move || {
             let pass = memory.pass(&state, now);
             (memory, pass, state.ledgers().count())
@@ -76,7 +78,9 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         // Only this is work: what follows waits for the quorum, as long as it cannot commit.
         let took = started.elapsed();
         memory = back;
-        let Pass { commands, looks, compares, recoveries, table, report, holders } = pass;
+        let Pass { commands, looks, compares, recoveries, table, report, placement, holders } = pass;
+        // Before the commands, because the target of a move asks for its source.
+        node.duties.placement.publish(Some(placement));
         *node.duties.audit.lock() = Some(report);
         node.duties.warnings.lock().ack_quorum = Some(holders);
         node.counters.audits.inc();

@@ -96,6 +96,12 @@ impl RepairCore {
         }
     }
 
+    /// Also asks these sources last, because they were slow in another repair.
+    #[must_use]
+    pub fn with_silent(self, silent: Vec<BookieId>) -> Self {
+        Self { silent, ..self }
+    }
+
     /// The first output.
     pub fn start(&mut self, out: &mut Vec<Output>) {
         self.phase = Phase::Record;
@@ -229,7 +235,8 @@ impl RepairCore {
             .filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired))
             .map(|b| (!b.live || b.state == BookieState::Limbo || self.silent.contains(&b.id), b.id))
             .collect();
-        found.sort_by_key(|(last, _)| *last);
+        // Traffic between zones is slower, and clouds charge for it.
+        found.sort_by_key(|(last, b)| (*last, !table.share_zone(*b, self.me)));
         found.into_iter().map(|(_, b)| b).collect()
     }
 

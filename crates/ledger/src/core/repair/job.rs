@@ -92,7 +92,10 @@ pub(super) fn job_without(
     if is_member && table.get(target).is_some_and(|b| b.state == BookieState::Limbo) {
         return Some(Job::Fill);
     }
-    for from in leaving(record, table).into_iter().filter(|from| *from != target) {
+    let mut leaving = leaving(record, table);
+    // Another member may have begun to leave since the target was chosen.
+    leaving.sort_by_key(|from| (!is_gone(table, *from), !table.share_zone(*from, target)));
+    for from in leaving.into_iter().filter(|from| *from != target) {
         let of = fragments(&|e| e.contains(&from) && !e.contains(&target));
         if !of.is_empty() {
             return Some(Job::Replace { from, fragments: of });

@@ -6,7 +6,10 @@ use super::{
     job::{fragments, is_gone, is_small, leaves, leaving},
     span::expected,
 };
-use crate::BookieTable;
+use crate::{BookieInfo, BookieTable};
+
+/// Given the spares that are equally well placed, and the member that one of them is to replace, returns those that may start now.
+pub type Available<'a> = &'a dyn Fn(&[BookieId], Option<BookieId>) -> Vec<BookieId>;
 
 /// Copies that memberships lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +56,20 @@ pub fn needs(
     copies: usize,
     has_room: impl Fn(BookieId) -> bool,
 ) -> Needs {
+    needs_among(record, table, copies, &|best, _| best.iter().copied().filter(|b| has_room(*b)).collect())
+}
+
+/// As [`needs`], for a caller that compares the best spares with each other.
+#[must_use]
+pub fn needs_among(
+    record: &LedgerRecord,
+    table: &BookieTable,
+    copies: usize,
+    available: Available<'_>,
+) -> Needs {
     Needs {
         close: close(record, table),
-        copies: target(record, table, copies, has_room),
+        copies: target(record, table, copies, available),
         look: look(record, table),
     }
 }
@@ -71,12 +85,7 @@ fn close(record: &LedgerRecord, table: &BookieTable) -> Option<BookieId> {
     record.last_fragment()?.ensemble.iter().copied().find(goes)
 }
 
-fn target(
-    record: &LedgerRecord,
-    table: &BookieTable,
-    copies: usize,
-    has_room: impl Fn(BookieId) -> bool,
-) -> Copies {
+fn target(record: &LedgerRecord, table: &BookieTable, copies: usize, available: Available<'_>) -> Copies {
     let mut found = Copies::Enough;
     let ensembles = |fits: &dyn Fn(&[BookieId]) -> bool| -> Vec<&[BookieId]> {
         fragments(record, fits)
@@ -101,24 +110,37 @@ fn target(
     };
     for (ensemble, failed) in wanted {
         let spares = table.spares_for(record, ensemble, failed.as_slice());
-        // A busy bookie on an unused node or in the topic's pools is waited for: the replica would otherwise be misplaced.
-        let staying = table.locations(ensemble, failed.as_slice());
-        let Some(best) = spares.first().map(|b| table.rank(record, &staying, b)) else {
+        let best = best_spares(record, table, ensemble, failed, &spares);
+        if best.is_empty() {
             if found == Copies::Enough {
                 found = Copies::NoTarget;
             }
             continue;
-        };
-        let free = spares.iter().filter(|b| {
-            table.rank(record, &staying, b) == best && has_room(b.id) && !waiting.contains(&b.id)
-        });
-        if let Some(b) = free.min_by_key(|b| open_end.contains(&b.id)) {
+        }
+        // A busy bookie is waited for if the others are placed worse, because the replica would have to be copied again.
+        let free = available(&best, failed).into_iter().filter(|b| !waiting.contains(b));
+        if let Some(b) = free.min_by_key(|b| open_end.contains(b)).and_then(|b| table.get(b)) {
             return Copies::Target { bookie: b.id, limbo_count: b.limbo_count };
         }
         found = Copies::Busy;
         waiting.extend(spares.iter().map(|b| b.id));
     }
     found
+}
+
+/// Those of `spares` that have the best rank. A drain also keeps the replica in its zone, if another zone is no better.
+fn best_spares(
+    record: &LedgerRecord,
+    table: &BookieTable,
+    ensemble: &[BookieId],
+    leaving: Option<BookieId>,
+    spares: &[BookieInfo],
+) -> Vec<BookieId> {
+    let staying = table.locations(ensemble, leaving.as_slice());
+    let drained = leaving.and_then(|b| table.get(b)).filter(|b| b.state == BookieState::Draining);
+    let key = |b: &BookieInfo| (table.rank(record, &staying, b), drained.is_some_and(|d| d.zone != b.zone));
+    let best = spares.iter().map(key).min();
+    spares.iter().filter(|b| Some(key(b)) == best).map(|b| b.id).collect()
 }
 
 fn look(record: &LedgerRecord, table: &BookieTable) -> bool {

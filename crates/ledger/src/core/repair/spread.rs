@@ -75,3 +75,18 @@ pub fn move_target<'a>(
     let (_, best) = scored.min_by_key(|(score, b)| (*score, !has_room(b.id), Reverse(b.free_bytes)))?;
     has_room(best.id).then_some(best)
 }
+
+/// Whether the replica on `source` can move to `target` within its zone, without a worse rank in any fragment.
+#[must_use]
+pub fn can_move(record: &LedgerRecord, table: &BookieTable, source: BookieId, target: BookieId) -> bool {
+    let (Some(from), Some(to)) = (table.get(source), table.get(target)) else { return false };
+    let ensembles = || record.fragments.iter().map(|f| &f.ensemble);
+    is_movable(record)
+        && from.zone == to.zone
+        && ensembles().any(|ensemble| ensemble.contains(&source))
+        && !ensembles().any(|ensemble| ensemble.contains(&target))
+        && ensembles().filter(|ensemble| ensemble.contains(&source)).all(|ensemble| {
+            let staying = table.locations(ensemble, &[source]);
+            table.rank(record, &staying, to) <= table.rank(record, &staying, from)
+        })
+}

@@ -376,3 +376,37 @@ fn a_read_only_and_a_writable_replica_that_are_both_incomplete_are_both_repaired
         assert!(replaced_by(&r, &t, 3, bookie(writable), held).is_none());
     }
 }
+
+#[test]
+fn a_drain_waits_for_a_busy_bookie_in_its_own_zone() {
+    for ensemble in [&[1, 2, 3][..], &[1, 2]] {
+        let (table, r) =
+            (located("abcdef", "xyzxyz").with_draining(bookie(1)), record(Some(9), &[(0, ensemble)]));
+        assert_eq!(needs(&r, &table, 2, |_| true).copies, target(4), "{ensemble:?}");
+        assert_eq!(needs(&r, &table, 2, |b| b != bookie(4)).copies, Copies::Busy, "{ensemble:?}");
+    }
+    let alone = located("abcd", "xyzy").with_draining(bookie(1));
+    assert_eq!(needs(&record(Some(9), &[(0, &[1, 2, 3])]), &alone, 3, |_| true).copies, target(4));
+}
+
+#[test]
+fn a_target_replaces_the_draining_member_of_its_zone_and_reads_from_it() {
+    let table = located("abcd", "xyzy").with_draining(bookie(1)).with_draining(bookie(2));
+    let repairing = under_repair(record(Some(0), &[(0, &[1, 2, 3])]), 4);
+    assert_eq!(job(&repairing, &table, 3, bookie(4)), replace(2, 0));
+    for (silent, expected) in [(vec![], 2), (vec![bookie(2)], 1)] {
+        let mut r = Run::new(table.clone(), 4);
+        r.core = r.core.with_silent(silent);
+        r.step(Input::Record(Some(repairing.clone())));
+        let out = r.step(Input::Listed(held(&[])));
+        assert!(matches!(out[..], [Output::Read { source, .. }] if source == bookie(expected)), "{out:?}");
+    }
+}
+
+#[test]
+fn a_replica_moves_only_within_its_zone_and_never_to_a_used_node() {
+    let (table, closed) = (located("abcdbe", "xxyxxz"), record(Some(9), &[(0, &[1, 2, 3])]));
+    let possible = [2, 4, 5, 6].map(|to| can_move(&closed, &table, bookie(1), bookie(to)));
+    assert_eq!(possible, [false, true, false, false]);
+    assert!(!can_move(&record(None, &[(0, &[1, 2, 3])]), &table, bookie(1), bookie(4)));
+}

@@ -55,11 +55,14 @@ struct Progress {
 #[derive(PartialEq, Eq)]
 struct Fingerprint {
     ends: Option<(LedgerId, LedgerId)>,
+    /// The highest ID in the chain. A merge changes it, but not the ends.
+    newest: Option<LedgerId>,
     log_start: Offset,
     /// The open ledger, and whether it has its snapshot.
     open: Option<(LedgerId, bool)>,
     policy: Policy,
     full: Arc<[BookieId]>,
+    draining: Vec<BookieId>,
 }
 
 impl OffloaderState {
@@ -98,10 +101,12 @@ impl<'a> Offloader<'a> {
     fn fingerprint(&self, bucket: &Bucket) -> Fingerprint {
         Fingerprint {
             ends: self.chain.ends(),
+            newest: self.chain.with(|chain| chain.iter().map(|element| element.ledger).max()),
             log_start: self.chain.log_start(),
             open: self.appender.open_ledger().map(|open| (open.ledger, open.has_snapshot)),
             policy: self.policy(bucket),
             full: self.owner.ctx.tier.full_bookies(&bucket.config),
+            draining: self.owner.ctx.tier.draining_bookies(),
         }
     }
 
@@ -266,6 +271,7 @@ impl<'a> Offloader<'a> {
                 open_has_snapshot: last.is_some() && seen.open == last,
                 now_ms: self.now_ms(),
                 full: &seen.full,
+                draining: &seen.draining,
                 skip: &skip,
             };
             let (ledger, result) = match decide(&facts) {

@@ -126,12 +126,43 @@ impl Cluster {
     }
 
     pub(super) fn close(&mut self, ledger: LedgerId, under: Vec<EntryRange>) {
+        self.close_at(ledger, under, 0);
+    }
+
+    /// A closed ledger of this many MiB.
+    pub(super) fn stored(&mut self, ensemble: &[u128], mib: u64) -> LedgerId {
+        let ledger = self.ledger(ensemble);
+        self.close_at(ledger, vec![], mib << 20);
+        ledger
+    }
+
+    /// A cluster with one letter for the zone of each bookie, of which there are at least four.
+    pub(super) fn in_zones(zones: &str) -> Self {
+        let mut c = Self::new();
+        for (n, zone) in (1..).zip(zones.chars().map(String::from)) {
+            if n > 4 {
+                c.bookie(n, &zone);
+            } else {
+                c.expire(n);
+                c.open(n, MemberRole::Bookie, &zone);
+            }
+        }
+        c
+    }
+
+    /// The MiB of closed ledgers on a bookie.
+    pub(super) fn mib_on(&self, n: u128) -> u64 {
+        let has = |l: &&LedgerRecord| l.fragments.iter().any(|f| f.ensemble.contains(&id(n)));
+        self.state.ledgers().filter(has).filter_map(|l| l.length).sum::<u64>() >> 20
+    }
+
+    fn close_at(&mut self, ledger: LedgerId, under: Vec<EntryRange>, length: u64) {
         let epoch = self.state.partition(P).unwrap().epoch;
         let close = CloseLedger {
             ledger,
             version: self.record(ledger).version,
             last_entry: EntryId(9),
-            length: 0,
+            length,
             records: 0,
             fragments: vec![],
             under,

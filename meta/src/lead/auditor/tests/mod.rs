@@ -1,6 +1,8 @@
 //! The auditor's decisions against the real state machine: what it proposes is applied, and the end is what was wished.
 
+mod balance;
 mod cluster;
+mod drains;
 mod read_only;
 mod spread;
 
@@ -34,7 +36,13 @@ fn s(n: u64) -> Duration {
 }
 
 fn memory() -> Memory {
-    Memory::new(Settings { grace: s(60), lost_after: s(3_600), per_bookie: 2, compare_every: s(1_000) })
+    Memory::new(Settings {
+        grace: s(60),
+        lost_after: s(3_600),
+        per_bookie: 2,
+        compare_every: s(1_000),
+        balance_min_bytes: Some(8 << 20),
+    })
 }
 
 fn all(first: i64) -> Vec<EntryId> {
