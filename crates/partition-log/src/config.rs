@@ -149,6 +149,14 @@ impl PartitionLogConfig {
         Duration::from_millis(compaction_roll_ms(topic).map_or(ms, |limit| ms.min(limit)))
     }
 
+    /// The most append time that a merged ledger may cover, in ms. Only retention by time and the maximum lag limit it.
+    pub(crate) fn merged_ms(&self, topic: &TopicConfig) -> u64 {
+        let expires =
+            topic.cleanup.policy.deletes() && topic.retention_ms.is_none_or(|ms| (0..i64::MAX).contains(&ms));
+        let for_retention = expires.then(|| roll_ms(topic, millis(self.roll_age), millis(self.retention)));
+        for_retention.into_iter().chain(compaction_roll_ms(topic)).min().unwrap_or(u64::MAX)
+    }
+
     pub(crate) fn max_message_bytes(&self, topic: &TopicConfig) -> usize {
         (topic.max_message_bytes.unwrap_or(self.max_message_bytes) as usize).min(self.max_entry_bytes)
     }

@@ -1,6 +1,9 @@
 //! What all partitions of a broker share.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -17,6 +20,7 @@ use crate::{
     CompactionCounters, Failures, LogMemory, PartitionLogConfig,
     cache::TailCache,
     envelope::TopicStamp,
+    partition::MergeProgress,
     retention::Rule,
     schedule::Schedule,
     source::{BookieSource, LedgerSource},
@@ -92,6 +96,8 @@ pub struct LogContext {
     pub failures: Failures,
     /// No other lock is taken while this one is held.
     pub(crate) schedule: Mutex<Schedule>,
+    /// Of the partitions with long chains. No other lock is taken while this one is held.
+    pub(crate) merges: Mutex<BTreeMap<PartitionId, MergeProgress>>,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Pool,
@@ -164,6 +170,7 @@ impl LogContext {
             uploads,
             failures: Failures::default(),
             schedule: Mutex::default(),
+            merges: Mutex::default(),
             calls: AtomicU64::new(0),
             overtaking: Mutex::default(),
             full_since: AtomicU64::new(0),

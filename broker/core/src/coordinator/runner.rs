@@ -181,7 +181,7 @@ impl<M: StateMachine> Runner<M> {
         }
         let effects = self.machine.tick(if stalled { now(&*self.clock) } else { as_of }, stalled);
         self.commit(effects.into()).await?;
-        if !self.snapshots.is_due(&self.machine) {
+        if !self.snapshots.is_due(&self.machine, self.log.ledger_count()) {
             return Ok(());
         }
         // K4

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_partition_log::{FetchError, PartitionLog};
+use tidemill_partition_log::{FetchError, PartitionLog, compaction::plan::has_many_ledgers};
 use tidemill_types::Offset;
 
 use super::machine::{Effects, StateMachine};
@@ -15,6 +15,8 @@ const PART_BYTES: usize = 256 << 10;
 pub(super) struct Snapshots<M: StateMachine> {
     /// Bytes after the log start.
     pub(super) log_bytes: u64,
+    /// The ledgers that the last snapshot left. If it could not remove them, another one waits until the chain changes.
+    ledgers_left: usize,
     in_progress: Option<Progress<M::Cursor>>,
 }
 
@@ -27,18 +29,21 @@ struct Progress<C> {
 
 impl<M: StateMachine> Snapshots<M> {
     pub(super) fn new() -> Self {
-        Self { log_bytes: 0, in_progress: None }
+        Self { log_bytes: 0, ledgers_left: 0, in_progress: None }
     }
 
     pub(super) fn is_in_progress(&self) -> bool {
         self.in_progress.is_some()
     }
 
-    /// Whether [`Self::step`] has something to write.
-    pub(super) fn is_due(&self, machine: &M) -> bool {
-        self.in_progress.is_some()
-            || (self.log_bytes >= MIN_LOG_BYTES
-                && machine.snapshot_size().is_some_and(|size| self.log_bytes >= 4 * size))
+    /// Whether [`Self::step`] has something to write. A quiet log grows by `ledgers` rather than by bytes.
+    pub(super) fn is_due(&self, machine: &M, ledgers: usize) -> bool {
+        let is_long = |size: u64| {
+            self.log_bytes >= MIN_LOG_BYTES.max(4 * size)
+                || (ledgers != self.ledgers_left && has_many_ledgers(ledgers, size))
+        };
+        // The size of the state takes time to compute.
+        self.in_progress.is_some() || (is_long(0) && machine.snapshot_size().is_some_and(is_long))
     }
 
     /// Writes the next part of a snapshot. No entry may be in flight. After an error the coordinator must stop.
@@ -73,6 +78,7 @@ impl<M: StateMachine> Snapshots<M> {
                 tracing::debug!(partition = %log.id(), %error, "cannot truncate a coordinator's log yet");
             }
         }
+        self.ledgers_left = log.ledger_count();
         Ok(())
     }
 }

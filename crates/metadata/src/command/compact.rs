@@ -1,6 +1,6 @@
 //! `Compact`: what key compaction changes in a chain (2.7).
 
-use tidemill_types::meta::{Change, Compaction, CompactionStep, MAX_BATCH, Rejection, Reply};
+use tidemill_types::meta::{Change, Compaction, CompactionStep, MAX_BATCH, MERGE_LEVEL, Rejection, Reply};
 use tidemill_types::{ChainElement, LedgerId, LedgerState, Offset, PartitionRecord, SessionId, Version};
 
 use super::link::end_of;
@@ -28,16 +28,37 @@ impl State {
         self.check_compaction_level()?;
         let p = self.owned(c.partition, c.epoch, session)?.clone();
         match &c.step {
-            CompactionStep::Swap { old, new } => self.swap(p, old, new, out),
+            CompactionStep::Swap { old, new } => self.swap(p, 0, old, new, out),
+            CompactionStep::Merge { old, new } => {
+                let at = self.check_merge(&p, old)?;
+                self.swap(p, at, old, new, out)
+            }
             CompactionStep::Discard { ledgers } => self.discard(&p, ledgers),
         }
     }
 
-    /// One list of ledgers for another (2.7). Everything is checked before anything is written; a second execution finds
-    /// another list and is refused.
+    /// The position in the chain at which a merge of `old` starts.
+    fn check_merge(&self, p: &PartitionRecord, old: &[LedgerId]) -> Result<usize, Rejection> {
+        let level = self.counters.feature_level;
+        if level < MERGE_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: MERGE_LEVEL, level });
+        }
+        check_len("old", old, 1)?;
+        for id in old {
+            if self.find_ledger(*id)?.is_tier_only() {
+                return Err(conflict(format_args!("ledger {id} is tier-only")));
+            }
+        }
+        let at = p.chain.iter().position(|e| old.first() == Some(&e.ledger));
+        at.ok_or_else(|| conflict(format_args!("the chain of {} does not have the old ledgers", p.id)))
+    }
+
+    /// One list of ledgers for another, from position `at` on (2.7). Everything is checked before anything is written;
+    /// a second execution finds another list and is refused.
     fn swap(
         &mut self,
         mut p: PartitionRecord,
+        at: usize,
         old: &[LedgerId],
         new: &[LedgerId],
         out: &mut Vec<Change>,
@@ -46,14 +67,15 @@ impl State {
         check_len("new", new, 1)?;
         // The last one stays whatever it holds: an `Append` that is under way names it, and the newest state of the producers
         // may be in it.
-        if old.len() >= p.chain.len()
-            || !p.chain.iter().map(|e| e.ledger).take(old.len()).eq(old.iter().copied())
-        {
-            return Err(conflict(format_args!("the chain of {} does not begin with the old ledgers", p.id)));
+        let after = at + old.len();
+        if after >= p.chain.len() || !p.chain[at..after].iter().map(|e| e.ledger).eq(old.iter().copied()) {
+            let verb = if at == 0 { "begin" } else { "continue" };
+            return Err(conflict(format_args!("the chain of {} does not {verb} with the old ledgers", p.id)));
         }
-        let mut base = p.chain.first().map_or(Offset(0), |e| e.base_offset);
-        let end = p.chain.get(old.len()).map_or(base, |e| e.base_offset);
+        let mut base = p.chain.get(at).map_or(Offset(0), |e| e.base_offset);
+        let end = p.chain.get(after).map_or(base, |e| e.base_offset);
         let mut chain = Vec::with_capacity(new.len() + p.chain.len() - old.len());
+        chain.extend_from_slice(&p.chain[..at]);
         for (i, id) in new.iter().enumerate() {
             let records = self.check_output(&p, *id)?;
             if new.get(..i).is_some_and(|before| before.contains(id)) {
@@ -65,7 +87,7 @@ impl State {
         if base != end {
             return Err(conflict(format_args!("the new ledgers end at {base}, the old ones at {end}")));
         }
-        chain.extend(p.chain.drain(old.len()..));
+        chain.extend(p.chain.drain(after..));
         p.chain = chain;
         p.version = Version(p.version.0 + 1);
         for ledger in old {

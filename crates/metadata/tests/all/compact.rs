@@ -1,6 +1,6 @@
 //! `Compact`: one list of ledgers for another, and what never got there (2.7).
 
-use tidemill_types::meta::{Command, Compaction, CompactionStep, Rejection, Reply};
+use tidemill_types::meta::{Command, Compaction, CompactionStep, MERGE_LEVEL, Rejection, Reply};
 use tidemill_types::{
     ChainElement, Cleanup, CleanupPolicy, Epoch, LedgerId, LedgerState, Offset, TopicConfig,
 };
@@ -69,6 +69,22 @@ fn a_swap_takes_a_list_for_a_list_and_the_old_records_go() {
     let again = output(&mut c, 15);
     c.ok(s, swap(epoch, &[new[0], new[1], l[2]], &[again]));
     assert_eq!(chain(&c), [(again, 0), (l[3], 15), (next, 16)]);
+}
+
+#[test]
+fn a_merge_replaces_consecutive_ledgers_anywhere_before_the_last() {
+    let (mut c, l) = chain_of_four();
+    let (s, epoch) = c.owner(0);
+    let new = output(&mut c, 8);
+    let merge = |old: &[LedgerId]| step(epoch, CompactionStep::Merge { old: old.to_vec(), new: vec![new] });
+    assert_eq!(tidemill_metadata::needed_level(&merge(&l[1..3])), MERGE_LEVEL);
+    assert_conflict(&c.no(s, merge(&l[2..])), "does not continue");
+    assert_conflict(&c.no(s, merge(&[l[1], l[0]])), "does not continue");
+    assert_conflict(&c.no(s, merge(&[new])), "does not have");
+    assert_conflict(&c.no(s, merge(&l[1..2])), "the new ledgers end at 15, the old ones at 12");
+    c.ok(s, merge(&l[1..3]));
+    assert_eq!(chain(&c), [(l[0], 0), (new, 7), (l[3], 15)]);
+    assert!(matches!(c.no(s, merge(&l[1..3])), Rejection::NotFound { .. }));
 }
 
 #[test]

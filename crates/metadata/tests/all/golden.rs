@@ -146,6 +146,8 @@ fn compactions(s: &mut Samples) {
     {
         s.command(name, Command::Compact(Compaction { partition: p(3), epoch: Epoch(7), step }));
     }
+    let step = CompactionStep::Merge { old: vec![LedgerId(1), LedgerId(2)], new: vec![LedgerId(300)] };
+    s.command("/merge", Command::Compact(Compaction { partition: p(3), epoch: Epoch(7), step }));
     let cleanup = Cleanup {
         policy: CleanupPolicy::CompactAndDelete,
         min_dirty_permille: Some(250),

@@ -10,10 +10,12 @@
 //! | `keys` | the last offset of each key within a byte budget |
 //! | `filter` | which records of a batch stay |
 //! | `packer` | entries and ledgers of the output |
+//! | `merge` | which small ledgers are merged, in any topic |
 //! | `turn` | how long a pass rests for those who produce |
 
 pub mod filter;
 pub mod keys;
+pub mod merge;
 pub mod packer;
 pub mod plan;
 #[cfg(test)]

@@ -51,6 +51,21 @@ pub fn dirty_permille(pieces: &[Piece]) -> u16 {
     u16::try_from(share).unwrap_or(1_000)
 }
 
+/// Whether a coordinator's log has too many ledgers for the `state_bytes` that it needs. A takeover reads every ledger, and each
+/// costs about as much time as a mebibyte does.
+#[must_use]
+pub fn has_many_ledgers(ledgers: usize, state_bytes: u64) -> bool {
+    const MIN_LEDGERS: u64 = 16;
+    ledgers as u64 >= MIN_LEDGERS + (state_bytes >> 20)
+}
+
+/// [`has_many_ledgers`] for a compacted log.
+#[must_use]
+pub fn has_many_dirty_ledgers(pieces: &[Piece]) -> bool {
+    let (clean, dirty) = pieces.split_at(clean_prefix(pieces));
+    has_many_ledgers(dirty.len(), clean.iter().map(|p| p.bytes).sum())
+}
+
 /// Decides.
 #[must_use]
 pub fn decide(pieces: &[Piece], rule: Rule) -> Decision {
@@ -88,6 +103,15 @@ mod tests {
         let due = Rule { tombstones_due: true, ..HALF };
         assert_eq!(decide(&pieces(&[(100, true), (9, false)]), due), Decision::Run { clean: 1 });
         assert_eq!(decide(&pieces(&[(100, true)]), due), Decision::Run { clean: 1 });
+    }
+
+    #[test]
+    fn a_larger_state_is_rewritten_after_more_ledgers() {
+        let has_many = |clean, dirty| {
+            has_many_dirty_ledgers(&pieces(&[vec![(clean, true)], vec![(1, false); dirty]].concat()))
+        };
+        assert_eq!([has_many(100, 15), has_many(100, 16)], [false, true]);
+        assert_eq!([has_many(10 << 20, 25), has_many(10 << 20, 26)], [false, true]);
     }
 
     #[test]

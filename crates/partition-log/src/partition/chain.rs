@@ -45,7 +45,7 @@ impl Chain {
         chain.elements.extend_from_slice(&old[newer..]);
         chain.version = record.version;
         chain.log_start = chain.log_start.max(record.log_start);
-        // Ledgers leave only at the front. What precedes the first one that stays was deleted or rewritten.
+        // Records leave only at the front. What precedes the first one that stays was deleted or rewritten.
         let first_kept = old.iter().find(|e| chain.elements.iter().any(|kept| kept.ledger == e.ledger));
         let unchanged_from = first_kept.or(chain.elements.last()).map_or(chain.log_start, |e| e.base_offset);
         self.tail.discard_before(unchanged_from.max(chain.log_start));

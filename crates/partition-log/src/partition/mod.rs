@@ -6,6 +6,7 @@
 //! | `reader` | open handles, read-ahead | fetches and offset lookups |
 //! | `retention` | schedule | moves the log start and frees the ledgers before it |
 //! | `compactor` | progress | key compaction |
+//! | `merger` | none; the broker keeps its progress | merges runs of small ledgers |
 //! | `offloader` | progress | uploads ledgers to object storage and drops them from the bookies |
 //!
 //! The parts share the immutable `owner`, the `chain` and the `tail`. Reader, retention and compactor are short-lived views that
@@ -18,6 +19,7 @@ mod compactor;
 pub(crate) mod entries;
 mod force_close;
 mod found;
+mod merger;
 mod mirror;
 mod offloader;
 mod owner;
@@ -43,6 +45,7 @@ use self::{
     appender::Appender,
     chain::Chain,
     compactor::{Compactor, CompactorState},
+    merger::Merger,
     offloader::{Offloader, OffloaderState},
     owner::Owner,
     reader::{Reader, ReaderState},
@@ -56,7 +59,6 @@ use crate::{
     tier::{OffloadError, TierStatus},
 };
 
-pub(crate) use self::replay::replay_start;
 pub use self::{
     appender::INTERNAL_SETTING,
     force_close::{ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, force_close, forecast_loss},
@@ -64,6 +66,7 @@ pub use self::{
     reader::{MIN_MERGED_BATCHES, release_removed},
     size::{SizeMemo, StoredBytes},
 };
+pub(crate) use self::{merger::MergeProgress, replay::replay_start};
 
 /// One owned partition in one epoch. Work is driven by the callers' futures, by [`PartitionLog::maintain`], and, only
 /// while a ledger is open or the chain is being changed, by one task.
@@ -118,6 +121,10 @@ impl PartitionLog {
 
     fn compactor(&self) -> Compactor<'_> {
         Compactor::new(&self.compactor, &self.owner, &self.chain, &self.appender, self.reader())
+    }
+
+    fn merger(&self) -> Merger<'_> {
+        Merger::new(&self.owner, &self.chain, &self.appender)
     }
 
     fn offloader(&self) -> Offloader<'_> {
@@ -180,6 +187,18 @@ impl PartitionLog {
     #[must_use]
     pub fn log_start(&self) -> Offset {
         self.chain.log_start()
+    }
+
+    /// The length of the chain.
+    #[must_use]
+    pub fn ledger_count(&self) -> usize {
+        self.chain.with(<[_]>::len)
+    }
+
+    /// The size and the limit in bytes, if the topic refuses new records at a size.
+    #[must_use]
+    pub fn size_and_limit(&self) -> Option<(u64, u64)> {
+        self.appender.size_and_limit()
     }
 
     /// New effective configuration of the topic. Copies and ack quorum count from the next ledger on.
@@ -402,6 +421,10 @@ impl PartitionLog {
         if self.compactor().claim_run(now) {
             let log = self.clone();
             tokio::spawn(async move { log.compactor().run().await });
+        }
+        if self.merger().claim_run(now) {
+            let log = self.clone();
+            tokio::spawn(async move { log.merger().run().await });
         }
         if self.offloader().claim_run(now) {
             let log = self.clone();

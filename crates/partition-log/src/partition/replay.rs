@@ -66,6 +66,15 @@ pub(super) async fn producers_at_end(
     Ok(Some(Producers::default()))
 }
 
+/// Whether the last of these ledgers is closed and holds a producer snapshot but no records.
+pub(super) async fn ends_with_snapshot(
+    source: &dyn LedgerSource,
+    ledgers: &[LedgerRecord],
+) -> Result<bool, Stop> {
+    let Some(last) = ledgers.last().filter(|l| l.records == Some(0)) else { return Ok(false) };
+    Ok(find_snapshot(&*source.open(last.clone())).await?.is_some())
+}
+
 /// The first entry of the newest complete snapshot in a ledger.
 pub(super) async fn find_snapshot(reader: &dyn ReadHandle) -> Result<Option<EntryId>, Stop> {
     if reader.is_empty() { Ok(None) } else { newest_snapshot(&last_of(reader).await?) }

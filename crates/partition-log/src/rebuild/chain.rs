@@ -222,7 +222,7 @@ impl<'a> Chain<'a> {
         if is_deleted {
             self.log_start =
                 self.log_start.max(self.pieces.first().map_or(self.log_start, |piece| piece.base));
-            let passes = self.pieces.iter().filter_map(|piece| piece.source?.pass());
+            let passes = self.pieces.iter().filter_map(|piece| piece.source?.compaction());
             self.settled = passes.fold(self.settled, |settled, pass| settled.max(pass.to));
         }
         let mut at = self.log_start;

@@ -63,9 +63,9 @@ impl<'a> Piece<'a> {
         })
     }
 
-    /// Its pass, or 0.
+    /// Its pass, or 0. A merged ledger counts like those that it replaced, so anything may precede it.
     fn pass(&self) -> LedgerId {
-        self.source.and_then(Source::pass).map_or(LedgerId(0), |pass| pass.first)
+        self.source.and_then(Source::compaction).map_or(LedgerId(0), |pass| pass.first)
     }
 
     /// B8: whether it is new enough to come before the output of `pass`.
@@ -91,11 +91,14 @@ pub(super) fn outputs<'a>(ledgers: &'a [Source<'a>], lookup: &Lookup<'_>, rules:
         };
         // Only a ledger in the chain is uploaded.
         if piece.segment.is_some() || (piece.end == pass.to && piece.local.is_some_and(is_index)) {
-            finished.insert(pass.first);
+            finished.insert(Some(pass.first));
         }
         pieces.push(piece);
     }
-    pieces.retain(|piece| finished.contains(&piece.pass()) || !rules.finished_passes_only);
+    pieces.retain(|piece| {
+        finished.contains(&piece.source.and_then(Source::pass).map(|pass| pass.first))
+            || !rules.finished_passes_only
+    });
     pieces
 }
 

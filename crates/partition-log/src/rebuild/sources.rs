@@ -40,6 +40,11 @@ impl Source<'_> {
         self.header?.pass.filter(|_| self.link.is_none())
     }
 
+    /// [`Self::pass`], unless that was a merge, which removes no record.
+    pub(super) fn compaction(&self) -> Option<Pass> {
+        self.pass().filter(|_| self.first.is_some_and(|head| head.envelope.compaction != Compaction::None))
+    }
+
     /// Whether it was appended to the chain, or the backup has it there.
     pub(super) fn is_linked(&self) -> bool {
         let was_appended = match self.header {

@@ -20,6 +20,7 @@ mod headroom;
 mod history;
 mod idle;
 mod known_bugs;
+mod merging;
 mod mirror;
 mod mirror_faults;
 mod outcomes;

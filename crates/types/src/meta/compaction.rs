@@ -15,6 +15,9 @@ pub struct Compaction {
     pub step: CompactionStep,
 }
 
+/// The feature level that [`CompactionStep::Merge`] requires.
+pub const MERGE_LEVEL: u32 = 18;
+
 /// See [`Compaction`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompactionStep {
@@ -31,5 +34,12 @@ pub enum CompactionStep {
     Discard {
         /// The ledgers.
         ledgers: Vec<LedgerId>,
+    },
+    /// As `Swap`, but `old` may start anywhere in the chain, and `new` has the same records.
+    Merge {
+        /// Consecutive CLOSED ledgers that bookies store.
+        old: Vec<LedgerId>,
+        /// As for `Swap`.
+        new: Vec<LedgerId>,
     },
 }

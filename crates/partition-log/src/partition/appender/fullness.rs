@@ -11,13 +11,17 @@ use super::{
 use crate::{ProduceError, config::refusing_size};
 
 impl State {
-    /// The error for new records while the partition is at its limit.
-    fn fullness(&self) -> Option<ProduceError> {
+    fn size_and_limit(&self) -> Option<(u64, u64)> {
         let limit = refusing_size(&self.config)?;
         let open =
             self.open.as_ref().filter(|open| open.data_entries > 0).map_or(0, |open| open.writer.length());
         let queued: u64 = self.queued.iter().map(|entry| entry.bytes as u64).sum();
-        let bytes = self.closed_bytes + open + queued;
+        Some((self.closed_bytes + open + queued, limit))
+    }
+
+    /// The error for new records while the partition is at its limit.
+    fn fullness(&self) -> Option<ProduceError> {
+        let (bytes, limit) = self.size_and_limit()?;
         (bytes >= limit).then_some(ProduceError::Full { bytes, limit })
     }
 
@@ -52,6 +56,10 @@ pub(super) fn live_bytes(ledger: &LedgerRecord, element: &ChainElement, log_star
 impl Appender {
     pub(in crate::partition) fn is_full(&self) -> bool {
         self.state.lock().fullness().is_some()
+    }
+
+    pub(in crate::partition) fn size_and_limit(&self) -> Option<(u64, u64)> {
+        self.state.lock().size_and_limit()
     }
 
     /// Call it after records or ledgers were removed.

@@ -7,13 +7,17 @@
 //! Nothing is visible before the swap. A crash leaves ledgers of this epoch in no chain, and the auditor removes them once the
 //! partition has another owner. Readers use the old ledgers until the swap is known to have committed.
 
+mod idle;
 mod input;
 mod lag;
 mod pass;
 mod settle;
 mod sparse;
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tidemill_types::{
@@ -23,11 +27,12 @@ use tidemill_types::{
 
 use self::pass::Job;
 use super::{
-    appender::Appender,
+    appender::{Appender, Room},
     chain::{Chain, closed_ledgers, newest_with_records},
     entries::read_envelope,
     owner::Owner,
     reader::Reader,
+    replay,
     swap::{RewriteError, Swapper},
 };
 use crate::{
@@ -62,6 +67,8 @@ struct Progress {
     horizon_ms: Option<i64>,
     /// When the first dirty record reaches `max.compaction.lag.ms`, as of the last check, in ms.
     lag_deadline_ms: Option<i64>,
+    /// No dirty ledger has a tombstone before this offset.
+    searched_to: Offset,
     /// Output of failed passes that has yet to be discarded.
     orphans: Vec<LedgerId>,
 }
@@ -83,7 +90,7 @@ pub(super) struct Compactor<'a> {
     progress: &'a Mutex<Option<Box<Progress>>>,
     owner: &'a Owner,
     chain: &'a Chain,
-    appender: &'a Appender,
+    appender: &'a Arc<Appender>,
     reader: Reader<'a>,
 }
 
@@ -92,7 +99,7 @@ impl<'a> Compactor<'a> {
         state: &'a CompactorState,
         owner: &'a Owner,
         chain: &'a Chain,
-        appender: &'a Appender,
+        appender: &'a Arc<Appender>,
         reader: Reader<'a>,
     ) -> Self {
         Self { progress: &state.0, owner, chain, appender, reader }
@@ -118,7 +125,11 @@ impl<'a> Compactor<'a> {
     }
 
     fn tombstones_due(&self, progress: &Progress) -> bool {
-        progress.horizon_ms.zip(self.owner.ctx.meta.confirmed_time_ms()).is_some_and(|(at, now)| at <= now)
+        self.is_confirmed(progress.horizon_ms)
+    }
+
+    fn is_confirmed(&self, time_ms: Option<i64>) -> bool {
+        time_ms.zip(self.owner.ctx.meta.confirmed_time_ms()).is_some_and(|(at, now)| at <= now)
     }
 
     /// Returns true if a check is due. The caller must then call [`Self::run`].
@@ -132,16 +143,22 @@ impl<'a> Compactor<'a> {
             return false;
         }
         let Some(fingerprint) = self.fingerprint() else { return false };
+        let idle = self.idle();
         self.with_progress(|p| {
+            let idle_ms = idle.and_then(|idle| idle.deadline_ms(p));
             let changed = p.checked != Some(fingerprint)
+                || self.is_confirmed(idle_ms)
                 || self.tombstones_due(p)
                 || self.has_passed(p.lag_deadline_ms)
                 || !p.orphans.is_empty();
             if changed || p.running {
                 self.owner.maintain_soon();
             } else {
-                let deadlines =
-                    [p.horizon_ms.map(Deadline::Confirmed), p.lag_deadline_ms.map(Deadline::Quorum)];
+                let deadlines = [
+                    p.horizon_ms.map(Deadline::Confirmed),
+                    idle_ms.map(Deadline::Confirmed),
+                    p.lag_deadline_ms.map(Deadline::Quorum),
+                ];
                 deadlines.into_iter().flatten().for_each(|deadline| self.owner.maintain_at(deadline));
             }
             let due = changed && !p.running && now >= p.not_before;
@@ -193,7 +210,8 @@ impl<'a> Compactor<'a> {
         }
         // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
         let unfolded = ctx.tier.unfold(&view, usize::MAX).await.map_err(crate::FetchError::from)?;
-        let (mut input, waits_for_snapshot) = self.compactable(&unfolded.view);
+        let ends_with_snapshot = replay::ends_with_snapshot(&*ctx.source, &view.ledgers).await?;
+        let (mut input, waits_for_snapshot) = self.compactable(&unfolded.view, ends_with_snapshot);
         let (closed, stable) = (input.len(), self.appender.last_stable_offset());
         input
             .retain(|(ledger, base)| base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)) <= stable.0);
@@ -208,7 +226,7 @@ impl<'a> Compactor<'a> {
         let pieces = self.pieces(&input).await?;
         let lag_deadline_ms = self.lag_deadline_ms(&input[plan::clean_prefix(&pieces)..]).await?;
         let (log_start, latest_horizon) = (self.chain.log_start(), self.horizon_ms(&cleanup));
-        let rule = self.with_progress(|p| {
+        let mut rule = self.with_progress(|p| {
             let tombstones_due = self.tombstones_due(p);
             p.status.dirty_permille = Some(plan::dirty_permille(&pieces));
             let clean = plan::clean_prefix(&pieces);
@@ -223,11 +241,31 @@ impl<'a> Compactor<'a> {
             let min_dirty_permille = if self.has_passed(lag_deadline_ms) { 0 } else { configured };
             Rule { min_dirty_permille, tombstones_due }
         });
-        let (clean, end) = match (decide(&pieces, rule), end_of(&pieces)) {
+        let dirty = self.with_progress(|p| p.status.clean_to);
+        let idle_end = Box::pin(self.idle_with_tombstone(dirty)).await?;
+        let waits_for_ledger = idle_end > end_of(&pieces);
+        match idle_end {
+            Some(_) if !waits_for_ledger => rule.min_dirty_permille = 0,
+            // The last records can be rewritten only once a newer ledger has the producer state.
+            Some(end) if !ends_with_snapshot && self.appender.room() == Room::Free => {
+                self.appender.request_ledger(end);
+            }
+            _ => {}
+        }
+        if self.appender.is_internal() && plan::has_many_dirty_ledgers(&pieces) {
+            rule.min_dirty_permille = 0;
+        }
+        let waits = waits_for_snapshot || waits_for_transaction || waits_for_lag || waits_for_ledger;
+        let (clean, mut end) = match (decide(&pieces, rule), end_of(&pieces)) {
             (Decision::Run { clean }, Some(end)) => (clean, end),
-            _ if waits_for_snapshot || waits_for_transaction || waits_for_lag => return Ok(Outcome::NotYet),
+            _ if waits => return Ok(Outcome::NotYet),
             _ => return Ok(Outcome::NotDue),
         };
+        // One swap names a limited number of ledgers, so the next pass takes the rest.
+        if input.len() > MAX_BATCH && clean < MAX_BATCH && manifests.is_empty() {
+            end = input[MAX_BATCH].1;
+            input.truncate(MAX_BATCH);
+        }
         ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
         let _running = RunningGuard(&ctx.compaction);
         self.pass(Job { input, manifests, clean, end, log_start }).await.map(|()| Outcome::Compacted)
@@ -235,10 +273,18 @@ impl<'a> Compactor<'a> {
 
     /// The closed ledgers that a pass may rewrite: neither the last of the chain nor the newest with the producer state. Also returns
     /// whether one is held back only until the open ledger has its snapshot.
-    fn compactable(&self, view: &PartitionView) -> (Vec<(LedgerRecord, Offset)>, bool) {
+    fn compactable(
+        &self,
+        view: &PartitionView,
+        ends_with_snapshot: bool,
+    ) -> (Vec<(LedgerRecord, Offset)>, bool) {
         let open = self.appender.open_ledger();
         let has_snapshot = open.is_some_and(|open| open.has_snapshot);
-        let limit = if has_snapshot { usize::MAX } else { newest_with_records(view).unwrap_or(0) };
+        let limit = if has_snapshot || ends_with_snapshot {
+            usize::MAX
+        } else {
+            newest_with_records(view).unwrap_or(0)
+        };
         let input = closed_ledgers(view).take(limit.min(view.ledgers.len().saturating_sub(1)));
         (input.map(|(l, base)| (l.clone(), base)).collect(), open.is_some() && !has_snapshot)
     }

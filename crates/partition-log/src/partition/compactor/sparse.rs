@@ -124,7 +124,7 @@ impl Compactor<'_> {
         if self.appender.config().cleanup.policy.compacts() {
             return Ok(false);
         }
-        let (closed, _) = self.compactable(&self.appender.refresh().await?);
+        let (closed, _) = self.compactable(&self.appender.refresh().await?, false);
         let before = before.min(self.appender.last_stable_offset());
         let end_of = |(ledger, base): &(LedgerRecord, Offset)| {
             Offset(base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)))

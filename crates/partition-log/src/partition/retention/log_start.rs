@@ -123,8 +123,7 @@ impl Retention<'_> {
 
     /// Whether the last ledger is closed and holds a producer snapshot but no records.
     pub(super) async fn ends_with_snapshot(&self, view: &PartitionView) -> Result<bool, FetchError> {
-        let Some(last) = view.ledgers.last().filter(|l| l.records == Some(0)) else { return Ok(false) };
-        let snapshot = replay::find_snapshot(&*self.owner.ctx.source.open(last.clone())).await;
-        Ok(snapshot.map_err(|stop| self.appender.fetch_error(stop))?.is_some())
+        let found = replay::ends_with_snapshot(&*self.owner.ctx.source, &view.ledgers).await;
+        found.map_err(|stop| self.appender.fetch_error(stop))
     }
 }

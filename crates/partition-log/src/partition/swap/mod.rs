@@ -1,4 +1,4 @@
-//! Replaces the ledgers at the front of the chain with newly written ones. Used by compaction and retention.
+//! Replaces ledgers of the chain with newly written ones. Used by compaction, retention and the merger.
 
 mod output;
 
@@ -74,8 +74,17 @@ impl<'a> Swapper<'a> {
     /// Sends the swap until its outcome is known, from the response or from the chain (1.8). After [`RewriteError::Retry`] it was not
     /// applied, and the caller discards the new ledgers.
     pub(super) async fn swap(&self, old: Vec<LedgerId>, new: Vec<LedgerId>) -> Result<(), RewriteError> {
+        self.replace(CompactionStep::Swap { old, new: new.clone() }, &new).await
+    }
+
+    /// As [`Self::swap`], for ledgers anywhere in the chain whose records stay the same.
+    pub(super) async fn merge(&self, old: Vec<LedgerId>, new: Vec<LedgerId>) -> Result<(), RewriteError> {
+        self.replace(CompactionStep::Merge { old, new: new.clone() }, &new).await
+    }
+
+    async fn replace(&self, step: CompactionStep, new: &[LedgerId]) -> Result<(), RewriteError> {
         check_serving(self.appender)?;
-        let command = self.command(CompactionStep::Swap { old, new: new.clone() });
+        let command = self.command(step);
         let mut proposal = Proposal::new(self.appender);
         loop {
             let rejected = match proposal.send(|| self.owner.ctx.meta.propose(command.clone())).await? {

@@ -64,6 +64,12 @@ impl<'a> Output<'a> {
         self
     }
 
+    /// Sets the predecessor that the first header names.
+    pub(in crate::partition) fn after(mut self, previous: Option<LedgerEnd>) -> Self {
+        self.previous = previous;
+        self
+    }
+
     /// Lets the output use the headroom of full disks, and fail beyond `bytes`.
     pub(in crate::partition) fn in_headroom(mut self, bytes: u64) -> Self {
         (self.essential, self.allowed) = (true, bytes);

@@ -4,12 +4,15 @@ use tidemill_metadata::State;
 use tidemill_partition_log::rebuild::{Planned, Setup, Survey};
 use tidemill_types::{
     Endpoint, EntryId, Incarnation, LanePosition, MemberRole,
-    meta::{BookieSpec, MemberSpec},
+    meta::{BookieSpec, MERGE_LEVEL, MemberSpec},
     rebuild::{REBUILD_LEVEL, RebuildPlan},
 };
 
 use super::*;
-use crate::cluster::{produce, settle, submit};
+use crate::{
+    cluster::{produce, settle, submit},
+    merging::trickle,
+};
 
 fn tiered() -> Tiered {
     let t = Tiered::new();
@@ -117,4 +120,31 @@ async fn b5_a_tail_with_one_replica_is_copied_before_it_is_adopted() {
     assert!(t.ledgers()[0].unchecked);
     let (_b, log) = t.serve(2, topic(&[])).await;
     assert_eq!(t.cluster.dump(&log).await, [(0, "first".to_owned()), (1, "second".to_owned())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn b8_the_ledgers_before_a_merged_one_come_back_with_any_backup() {
+    for backup_after in [None, Some(0), Some(1)] {
+        let (t, local) = (tiered(), || topic(&[("offload.enabled", "false")]));
+        t.raise(MERGE_LEVEL);
+        let (b, log) = t.serve(1, local()).await;
+        let mut backup = State::without_backup(CLUSTER);
+        produce(&log, &"x".repeat(200_000)).await;
+        let large = log.describe().open_ledger;
+        for (step, numbers) in [1..30, 30..70].into_iter().enumerate() {
+            trickle(&b, &log, numbers).await;
+            tick_until(&b, &log, "the merge", || log.ledger_count() < 64).await;
+            if backup_after == Some(step) {
+                backup = t.backup();
+            }
+        }
+        let written = t.cluster.dump(&log).await;
+
+        let plan = t.rebuild(backup).await;
+        assert_eq!(plan.orphans, [], "{backup_after:?}");
+        assert_eq!(t.ledgers().first().map(|ledger| ledger.id), large, "{backup_after:?}");
+        let (_b, log) = t.serve(2, local()).await;
+        assert!(t.cluster.dump(&log).await == written, "{backup_after:?}");
+        assert_eq!(produce(&log, "next").await.0, 70);
+    }
 }
