@@ -160,17 +160,9 @@ impl Broker {
         let offload = Arc::new(Offload::new(common.clone(), groups.clone(), bucket));
         let recovery =
             Arc::new(Recovery::new(offload.clone(), transactions.clone(), queues.machines().clone()));
-        let statistics = Arc::new(Statistics::new(
+        let diagnostics = Arc::new(Diagnostics::new(
             common.clone(),
             access.clone(),
-            groups.clone(),
-            catalog,
-            queues.coordinator().clone(),
-            availability.clone(),
-        ));
-        let diagnostics = Arc::new(Diagnostics::new(
-            common,
-            access,
             listeners.clone(),
             groups.clone(),
             transactions.clone(),
@@ -180,6 +172,15 @@ impl Broker {
             mirrors.clone(),
             offload.clone(),
             availability.clone(),
+        ));
+        let statistics = Arc::new(Statistics::new(
+            common,
+            access,
+            groups.clone(),
+            catalog,
+            queues.coordinator().clone(),
+            availability.clone(),
+            diagnostics.clone(),
         ));
         Self(Opaque::new(Parts {
             node,

@@ -49,6 +49,7 @@ pub mod trace;
 pub mod unenforced;
 pub mod unframed;
 pub mod units;
+pub mod usage;
 pub mod user;
 
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};

@@ -1,4 +1,4 @@
-//! Warns when one node or zone holds an ack quorum or most of the metadata quorum.
+//! Warns when one node or zone holds an ack quorum or most of the metadata quorum, and when a limit is near.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,7 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use tidemill_placement::{Domain, Location};
 use tidemill_proto::meta::{SpreadStatus, SpreadWarning};
-use tidemill_types::disk::DiskCondition;
+use tidemill_types::{disk::DiskCondition, usage::NEAR_LIMIT};
 
 use crate::{node::Node, service::peers, types::NodeId};
 
@@ -25,6 +25,7 @@ pub(super) type Holders = BTreeSet<(Domain, String)>;
 pub(crate) struct Warnings {
     pub(super) ack_quorum: Option<Holders>,
     metadata_quorum: Option<Holders>,
+    near_limits: Vec<String>,
     /// The followers that last reported a stalled disk. The leader does not hand over to them.
     pub(super) stalled_voters: BTreeSet<NodeId>,
 }
@@ -56,6 +57,10 @@ impl Warnings {
                 message: format!("{noun} {name} holds {what}"),
             }));
         }
+        let near_limit =
+            |message: &String| SpreadWarning { reason: NEAR_LIMIT.to_owned(), message: message.clone() };
+        // Brokers add their own limits under the same reason.
+        warnings.extend(self.near_limits.iter().take(MAX_PER_REASON / 2).map(near_limit));
         Some(SpreadStatus { warnings })
     }
 }
@@ -98,6 +103,8 @@ pub(super) async fn follow_voters(node: &Node) {
         let location = |id| known.get(&id).map(|(node, zone)| Location { node, zone }).unwrap_or_default();
         let voters: Vec<_> = membership.voter_ids().map(location).collect();
         node.duties.warnings.lock().metadata_quorum = Some(majorities(&voters));
+        let near_limits = node.machine.state().near_limits();
+        node.duties.warnings.lock().near_limits = near_limits;
         tokio::time::sleep(INTERVAL).await;
     }
 }

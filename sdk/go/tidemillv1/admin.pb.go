@@ -2644,7 +2644,7 @@ type OffloadStatus struct {
 	// "Available", "AccessDenied", "BucketNotFound", "PrefixInUse", "Unreachable", "FeatureLevelTooLow", "NotProbed",
 	// "WaitingForBucket" or "Drill".
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Time of the newest catalog in milliseconds since the Unix epoch, or 0 if there is none.
+	// When the newest catalog was last up to date, in milliseconds since the Unix epoch, or 0 if there is none.
 	CatalogMs int64 `protobuf:"varint,5,opt,name=catalog_ms,json=catalogMs,proto3" json:"catalog_ms,omitempty"`
 	// The prefix that the cluster was restored from, if any.
 	RestoredFrom string `protobuf:"bytes,6,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"`

@@ -13,7 +13,10 @@ use tidemill_types::{
     restore::{GroupOffsets, RESTORE_LEVEL},
 };
 
-use super::{Bucket, Offload};
+use super::{
+    Bucket, Offload,
+    unchanged::{self, SKIP_LEVEL},
+};
 use crate::{
     access::{Permission, RequestContext, Resource},
     audit::Change,
@@ -32,6 +35,8 @@ pub(super) struct Allow {
     pub(super) old_offsets: bool,
     /// It is written even if the output of a compaction is not uploaded yet.
     pub(super) pending_compaction: bool,
+    /// The newest catalog stands for it if nothing has changed since.
+    pub(super) unchanged: bool,
 }
 
 /// Why no catalog was written.
@@ -103,9 +108,10 @@ impl Offload {
     ) -> Result<CatalogKey, CatalogError> {
         let _writing = bucket.writing.lock().await;
         self.check_offload_level().await?;
+        let is_compared = self.skips_unchanged().await?;
         // The stamp is replaced only in a prefix that the cluster has claimed.
         bucket.store.probe().await?;
-        if let Some(fence) = &bucket.fence {
+        if let Some(fence) = bucket.fence.as_ref().filter(|_| !is_compared) {
             fence.renew(&bucket.store).await?;
         }
         let offsets = match self.all_offsets().await {
@@ -127,6 +133,11 @@ impl Offload {
         let state = State::decode(&export.bytes)
             .map_err(|e| RequestError::internal("decode the exported metadata", &e.to_string()))?;
         let pending = pending_compaction(&state);
+        let digest = unchanged::digest_of(&state)
+            .map_err(|e| RequestError::internal("compare the metadata with the catalog", &e.to_string()))?;
+        let digest = unchanged::extend(digest, &offsets);
+        // The objects of a purged topic are deleted only after a catalog that is newer than the cleaner's sight of them.
+        let has_purged = state.garbage().any(|garbage| state.topic(garbage.key.partition.topic).is_none());
         drop(state);
         self.ownership.logs().tier.hold_compaction(pending.is_some() && !allow.pending_compaction);
         match pending {
@@ -139,11 +150,26 @@ impl Offload {
             Some(partition) => return Err(CatalogError::Deferred(partition)),
             None => {}
         }
+        if is_compared && allow.unchanged && !has_purged {
+            let newest = bucket.store.latest_catalog().await?;
+            let same = bucket.health.lock().unchanged.confirm_catalog(newest, digest, export.wall_ms);
+            if let Some(key) = same {
+                return Ok(key);
+            }
+        }
+        if let Some(fence) = bucket.fence.as_ref().filter(|_| is_compared) {
+            fence.renew(&bucket.store).await?;
+        }
         let key = CatalogKey { created_ms: export.wall_ms, revision: export.revision };
         bucket.store.put_catalog(key, Catalog { snapshot: export.bytes.into(), offsets }).await?;
         let mut health = bucket.health.lock();
         health.catalog = health.catalog.max(Some(key));
+        health.unchanged.catalog = Some((key, digest));
         Ok(key)
+    }
+
+    pub(super) async fn skips_unchanged(&self) -> Result<bool, RequestError> {
+        Ok(self.cluster_level().await? >= SKIP_LEVEL)
     }
 
     pub(super) async fn has_recovery_points(&self) -> Result<bool, RequestError> {

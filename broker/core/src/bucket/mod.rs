@@ -14,6 +14,7 @@ mod takeover;
 #[cfg(test)]
 mod tests;
 mod tiers;
+mod unchanged;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -50,6 +51,14 @@ struct Health {
     problem: Option<Problem>,
     catalog: Option<CatalogKey>,
     recovery: progress::Progress,
+    unchanged: unchanged::Unchanged,
+}
+
+impl Health {
+    /// The latest time at which the newest catalog is known to have been up to date, in ms.
+    fn catalog_ms(&self) -> Option<i64> {
+        self.catalog.map(|key| self.unchanged.confirmed_catalog.time_of(key.created_ms))
+    }
 }
 
 #[derive(Clone, PartialEq, Eq)]

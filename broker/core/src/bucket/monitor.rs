@@ -71,6 +71,7 @@ impl Monitor<'_> {
         let allow = Allow {
             old_offsets: self.failures >= ATTEMPTS_WITH_NEW_OFFSETS,
             pending_compaction: self.deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
+            unchanged: true,
         };
         let checking = check(offload, bucket, interval, &mut self.catalog_due, allow);
         let checked = tokio::select! {
@@ -142,10 +143,12 @@ async fn check(
         let table = offload.metadata.mirror().table();
         (live_brokers(&table).all(|m| offload.node.member() <= m.id), table.wall_ms())
     };
-    let age = |created_ms: i64| {
-        Duration::from_millis(u64::try_from(now_ms.saturating_sub(created_ms)).unwrap_or(0))
-    };
-    let overdue = latest.is_none_or(|key| age(key.created_ms) > interval + OVERDUE);
+    let age =
+        |time_ms: i64| Duration::from_millis(u64::try_from(now_ms.saturating_sub(time_ms)).unwrap_or(0));
+    if !is_first {
+        Box::pin(offload.learn_confirmations(bucket)).await;
+    }
+    let overdue = bucket.health.lock().catalog_ms().is_none_or(|ms| age(ms) > interval + OVERDUE);
     if Instant::now() >= *due && (is_first || overdue) {
         let started = Instant::now();
         offload.upload_catalog(bucket, allow).await?;
@@ -171,7 +174,7 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
         (None, None) => {}
     }
     let is_usable = problem.as_ref().is_none_or(|problem| StoreError::is_expected(problem.reason));
-    offload.node.metrics().bucket.note(is_usable, health.catalog.map_or(0, |key| key.created_ms));
+    offload.node.metrics().bucket.note(is_usable, health.catalog_ms().unwrap_or(0));
     health.checked = true;
     health.problem = problem;
 }
@@ -185,6 +188,7 @@ impl Offload {
         authorize(ctx, Permission::Describe, Resource::Cluster)?;
         let Some(bucket) = &self.bucket else { return Ok(self.missing_bucket()) };
         let health = bucket.health.lock().clone();
+        let catalog_ms = health.catalog_ms();
         let (reason, error) = match health.problem {
             Some(problem) => (problem.reason, problem.message),
             None if health.checked => ("Available", String::new()),
@@ -195,7 +199,7 @@ impl Offload {
             healthy: health.checked && error.is_empty(),
             reason,
             error,
-            catalog_ms: health.catalog.map(|key| key.created_ms),
+            catalog_ms,
             restored_from: bucket.record.sources.last().map(|source| source.location.clone()),
             offsets_moved: bucket.record.offsets_moved,
             recovery: self.recovery_status(bucket),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemill_partition_log::tier;
 use tokio::time::Instant;
 
-use super::{Bucket, Offload};
+use super::{Bucket, Health, Offload};
 use crate::api::RecoveryStatus;
 
 /// A recovery point may take this many catalog intervals, 15 minutes by default, before it counts as stalled.
@@ -57,11 +57,11 @@ impl Offload {
     }
 
     pub(super) fn recovery_status(&self, bucket: &Bucket) -> RecoveryStatus {
-        let progress = bucket.health.lock().recovery.clone();
+        let Health { recovery: progress, unchanged, .. } = bucket.health.lock().clone();
         let table = self.metadata.mirror().table();
         let excluded = table.topics().filter(|t| !t.name.is_internal() && !tier::is_enabled(&t.config));
         RecoveryStatus {
-            point_ms: progress.point_ms,
+            point_ms: progress.point_ms.map(|ms| unchanged.confirmed_point.time_of(ms)),
             stalled: progress.is_stalled(self.catalog_interval()),
             held_back_by: progress.held_back_by(),
             excluded_topics: excluded.take(MAX_EXCLUDED).map(|t| t.name.to_string()).collect(),

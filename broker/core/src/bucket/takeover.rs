@@ -49,7 +49,8 @@ impl Silence {
     }
 }
 
-/// Renews the stamp until the broker stops, whether or not catalogs can be written.
+/// Renews the stamp until the broker stops, also while the cluster is idle: a restored copy only reads the bucket, so nothing else
+/// tells it that this cluster still runs.
 pub(super) async fn keep_renewing(offload: &Offload, bucket: &Bucket) {
     let Some(fence) = bucket.fence.as_deref() else { return };
     let task =
@@ -85,6 +86,7 @@ impl Renewer<'_> {
         self.seen = stamp;
         let is_first =
             live_brokers(&self.offload.metadata.mirror().table()).all(|m| self.offload.node.member() <= m.id);
+        self.bucket.health.lock().unchanged.is_stamp_stuck = is_first && is_stale;
         if (is_first || is_stale) && self.fence.access().await?.is_some() {
             store.probe().await?;
             self.fence.renew(store).await?;

@@ -18,6 +18,7 @@ const MAX_TEXT_CHARS: usize = 1_000;
 pub(super) enum Subject {
     Cluster,
     ThisBroker,
+    Broker(String),
     Topic(TopicId),
     Partition(PartitionId),
     /// `None` for a queue that the caller may not describe.
@@ -54,6 +55,7 @@ impl Finding {
         let subject = match self.subject {
             Subject::Cluster => "the cluster".to_owned(),
             Subject::ThisBroker => format!("broker {broker}"),
+            Subject::Broker(ref name) => format!("broker {name}"),
             Subject::Queue(Some(ref name)) => format!("queue {}", without_secret(name.as_str())),
             Subject::Queue(None) => "a queue".to_owned(),
             Subject::Mirror(ref name) => format!("mirror {name}"),

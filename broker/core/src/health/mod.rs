@@ -7,6 +7,7 @@ mod disks;
 mod finding;
 mod holds;
 mod known_bucket;
+mod limits;
 mod local;
 mod mirrors;
 mod rebuild;
@@ -20,8 +21,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-pub(crate) use self::watch::run;
 use self::{known_bucket::Remembered, watch::Suspects};
+pub(crate) use self::{limits::LIMITS_TAG, watch::run};
 use crate::{
     access::Access,
     api::Problem,

@@ -13,7 +13,8 @@ use crate::{
 
 impl Diagnostics {
     /// The nodes and zones that hold an ack quorum or most of the metadata quorum. While the quorum has no leader, these are the
-    /// last known ones, so that an election does not clear them. The holds of a restore follow. A forwarded request gets none.
+    /// last known ones, so that an election does not clear them. The limits that are nearly used up and the holds of a
+    /// restore follow. A forwarded request gets none.
     ///
     /// # Errors
     /// The request is not authorized.
@@ -27,11 +28,16 @@ impl Diagnostics {
                 return Ok(Vec::new());
             }
             let deadline = ctx.deadline.at_most(QUORUM_TIMEOUT);
-            if let Ok(Some(current)) = deadline.bound(self.metadata.client().warnings()).await {
+            let (current, limits) = tokio::join!(
+                deadline.bound(self.metadata.client().warnings()),
+                Box::pin(self.limit_warnings(ctx))
+            );
+            if let Ok(Some(current)) = current {
                 let problem = |(reason, message)| Problem { reason, message, offload: false };
                 *self.warnings.lock() = current.into_iter().map(problem).collect();
             }
             let mut warnings = self.warnings.lock().clone();
+            warnings.extend(limits);
             warnings.extend(self.hold_warning());
             let warning =
                 |reason: &str, message| Problem { reason: reason.to_owned(), message, offload: false };

@@ -91,7 +91,11 @@ impl Collector for BucketMetrics {
                 (self.0.healthy.load(Relaxed) && !self.0.uploads_fail.load(Relaxed)).into(),
             ),
             ("store_cache_bytes", "Memory held by blocks from the object store", cached),
-            ("store_catalog_timestamp_seconds", "Time of the newest catalog in the bucket", catalog_seconds),
+            (
+                "store_catalog_timestamp_seconds",
+                "Time at which the newest catalog was last up to date",
+                catalog_seconds,
+            ),
             (
                 "store_recovery_point_timestamp_seconds",
                 "Time that a restore from the bucket returns to",

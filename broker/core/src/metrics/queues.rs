@@ -9,7 +9,7 @@ use prometheus_client::{
     metrics::{MetricType, counter::Counter, gauge::Gauge},
     registry::{Registry, Unit},
 };
-use tidemill_types::GroupName;
+use tidemill_types::{GroupName, usage::Usage};
 
 use crate::api::QueueAccounts;
 
@@ -21,6 +21,8 @@ const SERIES: u32 = 9;
 pub(crate) struct Counted {
     pub(crate) accounts: QueueAccounts,
     pub(crate) consumers: usize,
+    /// A length limit that is nearly used up, if the queue refuses messages at it.
+    pub(crate) near_limit: Option<Usage>,
 }
 
 /// The counts of the queues that this broker coordinates. Their series are built at each scrape. Clones share them.

@@ -33,6 +33,7 @@ use crate::{
     availability::Availability,
     common::Common,
     groups::Groups,
+    health::Diagnostics,
     metadata::Metadata,
     metrics::rates::Rates,
     node::Node,
@@ -52,6 +53,7 @@ pub struct Statistics {
     queues: Arc<Catalog>,
     queue_coordinator: Arc<Coordinator>,
     availability: Arc<Availability>,
+    diagnostics: Arc<Diagnostics>,
     history: Mutex<History>,
     backlogs: Mutex<BacklogHistory>,
     /// The records and the bytes that were written to the partitions here.
@@ -72,6 +74,7 @@ impl Statistics {
         queues: Arc<Catalog>,
         queue_coordinator: Arc<Coordinator>,
         availability: Arc<Availability>,
+        diagnostics: Arc<Diagnostics>,
     ) -> Self {
         Self {
             history: Mutex::default(),
@@ -90,6 +93,7 @@ impl Statistics {
             queues,
             queue_coordinator,
             availability,
+            diagnostics,
         }
     }
 }

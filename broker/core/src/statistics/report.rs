@@ -20,6 +20,7 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     groups::figures::GroupFigures,
+    health::LIMITS_TAG,
     peers::Service,
     routing::{AnyBroker, declare_requests},
 };
@@ -126,6 +127,7 @@ impl Statistics {
             require_broker(ctx)?;
             match Service::Statistics.after_version(request)? {
                 [STATUS_TAG, rest @ ..] => self.availability.serve_status(ctx, rest)?.await,
+                [LIMITS_TAG, rest @ ..] => self.diagnostics.serve_limits(ctx, rest)?.await,
                 other => {
                     self.availability.check()?;
                     dispatch(self, ctx, other)?.await

@@ -45,6 +45,10 @@ impl Routing {
         self.exchanges.len() == 0 && self.hosts.len() == 0
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn rebuild_indexes(&mut self) {
         for (binding, _) in self.bindings.iter() {
             self.by_destination.insert((binding.destination.clone(), binding.clone()), ());

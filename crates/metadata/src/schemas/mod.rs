@@ -57,6 +57,11 @@ fn text_bytes(row: &SchemaRow) -> usize {
 }
 
 impl SchemaTable {
+    /// The versions, the subjects and the bytes that count against the registry's limits.
+    pub(crate) fn sizes(&self) -> (usize, usize, usize) {
+        (self.versions.len(), self.subjects.len(), self.bytes)
+    }
+
     /// How far the table has been written or read.
     #[must_use]
     pub fn position(&self) -> SchemaPosition {

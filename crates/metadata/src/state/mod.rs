@@ -8,6 +8,7 @@ mod query;
 mod rules;
 mod session;
 mod tier;
+mod usage;
 
 use std::sync::Arc;
 

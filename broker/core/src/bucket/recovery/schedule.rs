@@ -125,7 +125,7 @@ impl Recovery {
         let (id, began) = (Uuid::new_v4().as_u64_pair().1, Instant::now());
         let taken = tokio::select! {
             biased;
-            taken = self.take(bucket, &peers, id, previous) => taken,
+            taken = self.take(bucket, &peers, id, previous, is_requested) => taken,
             never = self.renew_hold(&peers, id) => match never {},
         };
         if let Err(why) = self.ask_all(&peers, Release(id)).await {
@@ -146,9 +146,10 @@ impl Recovery {
         peers: &[Peer],
         id: u64,
         previous: Option<PointKey>,
+        is_requested: bool,
     ) -> Result<(i64, Ends), String> {
         let mut cut = Box::pin(self.take_cut(peers, id)).await?;
-        Box::pin(self.save(bucket, &mut cut, previous)).await?;
+        Box::pin(self.save(bucket, &mut cut, previous, is_requested)).await?;
         Ok((cut.point.time_ms, cut.ends))
     }
 

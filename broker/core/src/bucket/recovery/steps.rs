@@ -12,6 +12,10 @@ use tidemill_types::{
 use super::Recovery;
 use crate::{
     access::{RequestContext, require_broker},
+    bucket::{
+        Bucket, Offload,
+        unchanged::{Confirmation, SKIP_LEVEL},
+    },
     deadline::Deadline,
     error::RequestError,
     metadata::live_brokers,
@@ -23,6 +27,8 @@ use crate::{
 
 /// Timeout of one step.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The check of the bucket waits for the confirmations, which come from memory.
+const CONFIRMATIONS_TIMEOUT: Duration = Duration::from_secs(2);
 /// C4: a hold ends unless it is renewed within this time, so that it does not outlast an attempt whose broker is lost.
 pub(super) const HOLD_LEASE: Duration = Duration::from_secs(30);
 
@@ -85,6 +91,31 @@ declare_requests! {
         recovery.transactions.resume_commits(id);
         recovery.offload.ownership.logs().tier.release_history(id);
         Ok(())
+    }
+
+    /// Asks when the catalog and the recovery point were last found to be up to date.
+    ReadConfirmations -> (Confirmation, Confirmation)
+    where tag = [8], target = AnyBroker, level = SKIP_LEVEL, repeatable = true
+    {
+        let known = recovery.offload.writable_bucket()?.health.lock().unchanged.clone();
+        Ok((known.confirmed_catalog, known.confirmed_point))
+    }
+}
+
+impl Offload {
+    /// Copies the confirmations of the broker that writes the catalogs. Without them, this one takes its place in time.
+    pub(in crate::bucket) async fn learn_confirmations(&self, bucket: &Bucket) {
+        let first =
+            live_brokers(&self.metadata.mirror().table()).min_by_key(|m| m.id).map(|m| address(&m.endpoint));
+        let Some(first) = first else { return };
+        let ctx = RequestContext::system(Deadline::within(CONFIRMATIONS_TIMEOUT));
+        match self.router.send(&ctx, &first, Scoped((), ReadConfirmations)).await {
+            Ok((catalog, point)) => {
+                let known = &mut bucket.health.lock().unchanged;
+                (known.confirmed_catalog, known.confirmed_point) = (catalog, point);
+            }
+            Err(error) => tracing::debug!(%error, "cannot ask whether the catalog is up to date"),
+        }
     }
 }
 
@@ -166,6 +197,7 @@ mod tests {
         assert_eq!(bytes(Resume(9)), [5, 9]);
         assert_eq!(bytes(Seal), [6]);
         assert_eq!(bytes(Release(9)), [7, 9]);
+        assert_eq!(bytes(ReadConfirmations), [8]);
     }
 
     #[test]
@@ -179,6 +211,8 @@ mod tests {
         assert_eq!(next, GroupName::new("r").ok());
         assert_eq!(response::<Pause>(&[9, 1, 8, 5, 3]), (9, vec![(PARTITION, Epoch(3))]));
         assert_eq!(response::<Resume>(&[9]), 9);
+        let (catalog, point) = response::<ReadConfirmations>(&[2, 4, 6, 8]);
+        assert_eq!((catalog.time_of(1), point.time_of(3)), (2, 4));
         response::<Hold>(&[]);
         response::<Seal>(&[]);
         response::<Release>(&[]);

@@ -9,8 +9,8 @@ use std::{
 
 use futures::FutureExt;
 use tidemill_meta_client::{MetaEvents, MetaTable, ViewEvent};
-use tidemill_queue::{PartitionQueue, Queue, Store, keys};
-use tidemill_types::{GroupName, GroupRecord, PartitionId, meta::Change};
+use tidemill_queue::{Overflow, PartitionQueue, Queue, Store, keys};
+use tidemill_types::{GroupName, GroupRecord, PartitionId, meta::Change, usage::Usage};
 use tokio::{task::coop::unconstrained, time::Instant};
 
 use super::{Coordinator, counts};
@@ -35,6 +35,8 @@ struct Found {
     name: GroupName,
     partitions: Vec<PartitionId>,
     counted: Counted,
+    /// The bytes that count against its length limit.
+    bytes: u64,
     /// The partitions in which it has records to read or messages to drop, each with its log start.
     behind: Vec<(PartitionId, u64)>,
 }
@@ -163,7 +165,8 @@ impl Inspector {
                     self.due.insert(found.name.clone());
                 }
                 coordinator.act_on(handle, &found);
-                counts.insert(found.name, Some(found.counted));
+                let near_limit = coordinator.near_limit(&found);
+                counts.insert(found.name, Some(Counted { near_limit, ..found.counted }));
             }
         }
         coordinator.update_figures(counts);
@@ -182,7 +185,8 @@ fn inspect_queue(store: &Store, name: GroupName, partitions: Vec<PartitionId>, e
     let behind = known().filter(is_behind).map(|(id, extent)| (*id, extent.start)).collect();
     let accounts = counts::accounts(store.queue(&name), known().map(|(id, extent)| (*id, extent.end)));
     let consumers = store.queue(&name).map_or(0, Queue::consumer_count);
-    Found { name, partitions, counted: Counted { accounts, consumers }, behind }
+    let bytes = store.queue(&name).map_or(0, |queue| queue.length().bytes);
+    Found { name, partitions, counted: Counted { accounts, consumers, near_limit: None }, bytes, behind }
 }
 
 impl Coordinator {
@@ -202,8 +206,22 @@ impl Coordinator {
         extents
     }
 
+    fn near_limit(&self, found: &Found) -> Option<Usage> {
+        let options = self.catalog.stored_definition(&found.name).ok()?.options;
+        if options.enforced_overflow()? == Overflow::DropHead {
+            return None;
+        }
+        let (limit, messages) =
+            (options.length_limit(), counts::waiting_messages(&found.counted.accounts.stats));
+        let both = [
+            Usage::count("messages", messages, limit.messages),
+            Usage::bytes("size", found.bytes, limit.bytes),
+        ];
+        both.into_iter().find(Usage::is_near_limit)
+    }
+
     fn act_on(self: &Arc<Self>, handle: &Handle<QueueMachine>, found: &Found) {
-        let Found { name, partitions, counted, behind } = found;
+        let Found { name, partitions, counted, behind, .. } = found;
         self.node.metrics().queues.inspections.inc();
         for &(id, log_start) in behind {
             let activity = self.machines.activity_at(handle, name);
