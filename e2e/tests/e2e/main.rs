@@ -12,6 +12,7 @@ mod dice;
 mod exchanges;
 mod faults;
 mod groups;
+mod growth;
 mod health;
 mod hold;
 mod identity;

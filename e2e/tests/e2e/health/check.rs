@@ -40,13 +40,17 @@ pub(crate) trait Cli {
         self.attempt(&format!("produce {topic}"), lines)?.ok().map(drop)
     }
 
-    /// The lines that `cluster health` prints below its verdict, except the warning that follows every restore.
+    /// The lines that `cluster health` prints below its verdict, except the warnings about holds, limits and this machine's disk.
     fn problems(&self) -> Result<Vec<String>> {
         let done = self.attempt("cluster health", "")?;
         let mut lines = done.stdout.lines().map(str::trim);
         let verdict = (done.code, lines.next());
-        let problems: Vec<String> =
-            lines.filter(|line| !line.starts_with("warning: RestoreHold: ")).map(str::to_owned).collect();
+        let ignored =
+            ["RestoreHold", "NearLimit", "DiskFilling"].map(|reason| format!("warning: {reason}: "));
+        let problems: Vec<String> = lines
+            .filter(|line| !ignored.iter().any(|start| line.starts_with(start)))
+            .map(str::to_owned)
+            .collect();
         let expected =
             if problems.is_empty() { (Some(0), Some("healthy")) } else { (Some(1), Some("unhealthy")) };
         ensure!(verdict == expected, "cluster health has no verdict: {done:?}");

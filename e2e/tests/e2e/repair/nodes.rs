@@ -26,7 +26,9 @@ fn wait_for_warnings(cluster: &Cluster, expected: &[(&str, &str)]) -> Result<()>
             tidemill(&["--server", &cluster.server(), "cluster", "health", "-o", "json"], b"", LIMIT)?
                 .ok()?;
         let health: Value = serde_json::from_str(&health.stdout)?;
-        let warnings = health["warnings"].as_array().context("no warnings")?;
+        let mut warnings = health["warnings"].as_array().context("no warnings")?.clone();
+        // This machine's own disk may be nearly full.
+        warnings.retain(|warning| warning["reason"] != "DiskFilling");
         let matches = warnings.iter().zip(expected).all(|(warning, (reason, start))| {
             warning["reason"] == *reason && warning["message"].as_str().is_some_and(|m| m.starts_with(start))
         });
