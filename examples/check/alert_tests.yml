@@ -27,6 +27,22 @@ tests:
               summary: The background task policies keeps failing on a broker.
               runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
       - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
+  - name: The longest drain of a cluster alerts while it needs more than an hour.
+    interval: 1m
+    input_series:
+      - series: tidemill_meta_drain_remaining_seconds{tidemill_dev_cluster="a", member="meta-0", bookie="bookie-0"}
+        values: 3601x7 3000x3
+      - series: tidemill_meta_drain_remaining_seconds{tidemill_dev_cluster="a", member="meta-0", bookie="bookie-1"}
+        values: 3600x11
+    alert_rule_test:
+      - alertname: TidemillDrainTakesTooLong
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a}
+            exp_annotations:
+              summary: Draining a bookie takes more than an hour.
+              runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
+      - {alertname: TidemillDrainTakesTooLong, eval_time: 10m, exp_alerts: []}
   - name: A stalled disk of a bookie or quorum member alerts until it has recovered.
     interval: 1m
     input_series:

@@ -67,6 +67,7 @@ spec:
   prune: true
   # Ready when every Cluster, Topic, ConsumerGroup and User is.
   wait: true
+  # A Cluster stays Ready while its nodes are replaced. Removing bookies takes as long as their drains, so raise this for such a commit.
   timeout: 10m
   sourceRef:
     kind: GitRepository

@@ -42,6 +42,15 @@ groups:
         annotations:
           summary: "Some ledgers have fewer replicas than their topic asks for."
           runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+      - alert: TidemillDrainTakesTooLong
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_meta_drain_remaining_seconds) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Draining a bookie takes more than an hour."
+          runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
       - alert: TidemillRepairIsStuck
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_stuck) > 0

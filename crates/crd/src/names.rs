@@ -25,7 +25,10 @@ pub const ANNOTATION_UUID: &str = "tidemill.dev/uuid";
 pub const ANNOTATION_DRAINING: &str = "tidemill.dev/draining";
 /// Annotation of a volume claim whose bookie the operator drains because its node is cordoned.
 pub const ANNOTATION_REPLACING: &str = "tidemill.dev/replacing";
-/// Label of a pod that required spreading leaves out, so that the pod in its value can return to its volume.
+/// Annotation of a pool's StatefulSet that records the bookies which were added to replace a node.
+pub const ANNOTATION_TEMPORARY: &str = "tidemill.dev/temporary-bookies";
+/// Label of a pod that zone spreading leaves out, so that the pod in its value can return to its volume. A bookie that is about to leave
+/// has its own name there.
 pub const LABEL_SPREAD_EXEMPT: &str = "tidemill.dev/spread-exempt";
 /// Annotation of a StatefulSet: digest of what its pod template was made from (rule 16).
 pub const ANNOTATION_INPUTS: &str = "tidemill.dev/template-inputs";

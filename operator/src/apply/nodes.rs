@@ -62,6 +62,7 @@ impl Site<'_> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.names.namespace);
         let patch = json!({"metadata": {"labels": {LABEL_SPREAD_EXEMPT: for_pod}}});
         let what = match for_pod {
+            Some(own) if own == name => format!("Pod {name}: so that its successor starts in its zone"),
             Some(waiting) => format!("Pod {name}: so that {waiting} can return to its volume"),
             None => format!("Pod {name}"),
         };

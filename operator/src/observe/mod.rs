@@ -2,9 +2,11 @@
 //! data, so that the plan is pure.
 
 mod dependence;
+mod drains;
 mod growth;
 mod jobs;
 mod kubernetes;
+mod node_marks;
 mod nodes;
 mod quorum;
 mod refusals;
@@ -12,6 +14,7 @@ mod sizing;
 mod views;
 
 pub use dependence::{Dependence, observe_dependence};
+pub use drains::DrainView;
 pub use growth::{DiskView, Growth};
 pub use jobs::ContainerExit;
 pub use kubernetes::{CRON_JOB, JOB, KINDS, Kind, TLS_ROUTE, observe_kubernetes, protection_of};

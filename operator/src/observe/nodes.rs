@@ -9,7 +9,7 @@ use kube::{
 };
 use serde_json::Value;
 
-use super::{Kind, Known, Observed};
+use super::{ClaimView, Kind, Known, Observed, node_marks};
 use crate::names::Role;
 
 /// Nodes are read without their type, because only a few fields matter.
@@ -17,11 +17,6 @@ pub(crate) const NODE: Kind = Kind { group: "", version: "v1", kind: "Node", plu
 const VOLUME: Kind = Kind { group: "", version: "v1", kind: "PersistentVolume", plural: "persistentvolumes" };
 /// Claims that are looked up concurrently.
 const CONCURRENCY: usize = 8;
-/// With this taint, an administrator states that a node is powered off.
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
-/// Karpenter and the Cluster Autoscaler set these taints instead of cordoning a node.
-const REMOVAL_TAINTS: [&str; 3] =
-    ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 /// How labels that identify one node end, as in `kubernetes.io/hostname`, `topology.topolvm.io/node` and `openebs.io/nodeid`.
 const NODE_LABELS: [&str; 4] = ["hostname", "node", "nodename", "nodeid"];
 
@@ -30,8 +25,8 @@ const NODE_LABELS: [&str; 4] = ["hostname", "node", "nodename", "nodeid"];
 pub struct NodesView {
     /// The volumes that are tied to one node, by claim.
     pub local: BTreeMap<String, LocalVolume>,
-    /// Whether a bookie whose volume can move to another node runs on a cordoned one.
-    pub movable_is_cordoned: bool,
+    /// Whether a bookie runs on a cordoned node and needs no drain, because its volume can move or the node will return.
+    pub awaits_eviction: bool,
 }
 
 /// A volume that only one node can use.
@@ -41,14 +36,16 @@ pub struct LocalVolume {
     pub node: String,
     /// Its state.
     pub state: NodeState,
+    /// Whether a cordon or a taint would keep a new pod from the volume.
+    pub is_closed: bool,
 }
 
 /// Whether a node stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
-    /// It exists. It may be unreachable, which does not mean that its disks are lost.
+    /// It exists. It may be unreachable or cordoned for a reboot, which does not mean that its disks are lost.
     Present,
-    /// It is cordoned, tainted for removal, or being deleted.
+    /// It is cordoned or tainted for removal, or is being deleted.
     Cordoned,
     /// It does not exist, or is marked as out of service.
     Gone,
@@ -62,11 +59,16 @@ struct NodeRef {
     value: String,
 }
 
-/// Reads the volume and the node of each bound claim. The inner error means that the operator lacks the permission.
+/// Reads the volume and the node of each bound claim. The inner error means that the operator lacks the permission. `marks` is
+/// `spec.nodeReplacement.removalMarks`.
 ///
 /// # Errors
 /// Any other error of the API server.
-pub async fn observe_nodes(client: &Client, observed: &Observed) -> Result<Known<NodesView>, kube::Error> {
+pub async fn observe_nodes(
+    client: &Client,
+    observed: &Observed,
+    marks: Option<&[String]>,
+) -> Result<Known<NodesView>, kube::Error> {
     let mut lookups = Vec::new();
     for claim in observed.claims.values().filter(|claim| claim.bound) {
         let Some(volume) = claim.volume.as_deref() else { continue };
@@ -82,23 +84,39 @@ pub async fn observe_nodes(client: &Client, observed: &Observed) -> Result<Known
         other => other?,
     };
     let mut view = NodesView::default();
-    for (claim, (node, state)) in found {
-        match node {
-            Some(node) => drop(view.local.insert(claim.name.clone(), LocalVolume { node, state })),
-            None => {
-                view.movable_is_cordoned |= claim.role == Some(Role::Bookie) && state == NodeState::Cordoned;
-            }
+    for (claim, (tied, node)) in found {
+        let is_closed =
+            node.as_ref().is_some_and(|node| node_marks::is_closed(node, tolerations(observed, claim)));
+        let state =
+            node.as_ref().map_or(NodeState::Gone, |node| node_marks::state_of(node, marks, is_closed));
+        let is_cordoned = node.as_ref().is_some_and(node_marks::is_cordoned);
+        let needs_no_drain = match state {
+            NodeState::Present => is_cordoned,
+            NodeState::Cordoned => tied.is_none(),
+            NodeState::Gone => false,
+        };
+        let is_scheduled = observed.pods.get(claim.pod()).is_some_and(|pod| pod.scheduled);
+        view.awaits_eviction |= claim.role == Some(Role::Bookie) && is_scheduled && needs_no_drain;
+        if let Some(node) = tied {
+            view.local.insert(claim.name.clone(), LocalVolume { node, state, is_closed });
         }
     }
     Ok(Ok(view))
 }
 
-/// Returns the node to which a volume is tied, if any, and the state of that node or of the one on which its pod runs.
+/// The tolerations that the claim's next pod will have.
+fn tolerations<'a>(observed: &'a Observed, claim: &ClaimView) -> &'a [Value] {
+    let name = claim.pod().rsplit_once('-').map_or("", |(set, _)| set);
+    let set = observed.children.get(&("StatefulSet".to_owned(), name.to_owned()));
+    set.and_then(|set| set["spec"]["template"]["spec"]["tolerations"].as_array()).map_or(&[], Vec::as_slice)
+}
+
+/// Returns the name of the node to which a volume is tied, if any, and that node or the one on which its pod runs, if it exists.
 async fn locate(
     client: &Client,
     volume: &str,
     runs_on: Option<&str>,
-) -> Result<(Option<String>, NodeState), kube::Error> {
+) -> Result<(Option<String>, Option<DynamicObject>), kube::Error> {
     let volumes: Api<DynamicObject> = Api::all_with(client.clone(), &VOLUME.resource());
     let nodes: Api<DynamicObject> = Api::all_with(client.clone(), &NODE.resource());
     let tied = volumes.get_opt(volume).await?.and_then(|volume| node_of(&volume.data["spec"]));
@@ -108,9 +126,9 @@ async fn locate(
         (None, Some(NodeRef { label: Some(label), value })) => {
             nodes.list(&ListParams::default().labels(&format!("{label}={value}"))).await?.items.pop()
         }
-        (None, None) => return Ok((None, NodeState::Present)),
+        (None, None) => None,
     };
-    Ok((tied.map(|tied| tied.value), node.as_ref().map_or(NodeState::Gone, state_of)))
+    Ok((tied.map(|tied| tied.value), node))
 }
 
 /// The only node that a PersistentVolume allows. A volume that is tied to a zone has none, even while that zone has no nodes.
@@ -132,22 +150,6 @@ fn node_of(spec: &Value) -> Option<NodeRef> {
         let last = key.rsplit('/').next()?.to_ascii_lowercase();
         NODE_LABELS.contains(&last.as_str()).then(|| NodeRef { label: Some(key.to_owned()), value })
     })
-}
-
-fn state_of(node: &DynamicObject) -> NodeState {
-    let spec = &node.data["spec"];
-    let has_taint =
-        |key: &str| spec["taints"].as_array().is_some_and(|all| all.iter().any(|t| t["key"] == key));
-    if has_taint(OUT_OF_SERVICE) {
-        NodeState::Gone
-    } else if spec["unschedulable"] == true
-        || node.metadata.deletion_timestamp.is_some()
-        || REMOVAL_TAINTS.into_iter().any(has_taint)
-    {
-        NodeState::Cordoned
-    } else {
-        NodeState::Present
-    }
 }
 
 #[cfg(test)]
@@ -178,17 +180,5 @@ mod tests {
         assert_eq!(tied(&[host(&["n1"][..]), host(&["n2"][..])]), None);
         assert_eq!(tied(&[term("matchExpressions", "topology.kubernetes.io/zone", &["a"])]), None);
         assert_eq!(node_of(&json!({})), None);
-    }
-
-    #[test]
-    fn an_unreachable_node_is_not_gone() {
-        let state =
-            |spec: Value| state_of(&DynamicObject::new("n1", &NODE.resource()).data(json!({"spec": spec})));
-        let tainted = |key: &str| state(json!({"taints": [{"key": key}]}));
-        assert_eq!(state(json!({})), NodeState::Present);
-        assert_eq!(tainted("node.kubernetes.io/unreachable"), NodeState::Present);
-        assert_eq!(state(json!({"unschedulable": true})), NodeState::Cordoned);
-        assert_eq!(tainted("karpenter.sh/disrupted"), NodeState::Cordoned);
-        assert_eq!(tainted(OUT_OF_SERVICE), NodeState::Gone);
     }
 }

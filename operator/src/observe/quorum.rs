@@ -114,6 +114,7 @@ impl Peers {
             applied: s.applied,
             version: s.version,
             feature_level: s.feature_level,
+            drains: s.placement.as_ref().map(super::drains::by_bookie),
         })
     }
 

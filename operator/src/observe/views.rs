@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{
     dependence::Dependence,
+    drains::DrainView,
     growth::{DiskView, Growth},
     jobs::ContainerExit,
     nodes::NodesView,
@@ -43,7 +44,7 @@ pub struct Observed {
     pub quorum: Option<Known<QuorumView>>,
     /// What still needs a bookie that is to go, by uuid.
     pub needs: BTreeMap<String, String>,
-    /// The nodes of the volumes; `None` without `spec.nodeReplacement`, and an error without the permission to read them.
+    /// The nodes of the volumes; `None` without `spec.nodeReplacement` or a rolling update, and an error without the permission to read them.
     pub nodes: Option<Known<NodesView>>,
     /// What depends on the bookies whose volumes may have to be given up, by UUID.
     pub dependence: BTreeMap<String, Known<Dependence>>,
@@ -328,6 +329,8 @@ pub struct MetaView {
     pub version: String,
     /// The highest feature level that its binary supports.
     pub feature_level: u32,
+    /// The drain or estimate of each bookie, by UUID. Only the leader has them.
+    pub drains: Option<BTreeMap<String, DrainView>>,
 }
 
 impl MetaView {

@@ -33,6 +33,7 @@ impl Consent {
         }
         for (field, value) in [
             ("architectures", json!(spec.architectures)),
+            ("balance", json!(spec.balance)),
             ("imagePullPolicy", json!(spec.image_pull_policy)),
             ("imagePullSecrets", json!(spec.image_pull_secrets)),
             ("listeners", json!(spec.listeners)),

@@ -14,6 +14,7 @@ mod bootstrap;
 mod claim_metadata;
 mod consent;
 mod delete;
+mod drain_status;
 mod drill;
 mod first_backup;
 mod growth;
@@ -150,6 +151,8 @@ struct Draft {
     cluster_id: Option<String>,
     /// Whether the plan depends on something that is not watched, such as disk usage or a Job.
     polls: bool,
+    /// The bookies that leave their nodes, and those that are added for them.
+    moves: nodes::Moves,
 }
 
 impl Draft {
@@ -223,6 +226,7 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
     // A rebuild needs every bookie's volume, and only an administrator may give one up.
     let closed_budgets =
         if rebuild::is_running(input) { vec![Role::Bookie] } else { nodes::plan(input, &quorum, &mut draft) };
+    nodes::temporary::plan(input, &mut draft);
     unschedulable::relax_spreading(input, &mut draft);
     pools::plan(input, &consent, &mut wishes, &mut draft);
     let held = held::sets(input, &consent, &wishes, &draft)?;
@@ -236,6 +240,7 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
         limited::scale(input, &children, &mut draft);
     }
     volumes::keep_sizes(&draft, &mut children);
+    nodes::temporary::annotate(&draft, &mut children);
     unschedulable::adjust_budgets(input, &closed_budgets, &mut children);
     let kept = kept::forms(input, &mut children);
     held::plan(input, &consent, &mut children, &mut draft);
@@ -370,7 +375,9 @@ fn ready(input: &Input<'_>, wishes: &Wishes, draft: &mut Draft) {
         }
         if role == Role::Bookie && ready == wished && growth::too_few_are_writable(input) {
             draft.say(type_, false, "BookiesReadOnly", "too few bookies accept writes: add space or bookies");
-        } else if ready == wished && pods().count() == wished {
+        } else if (ready == wished && pods().count() == wished)
+            || (role == Role::Bookie && nodes::temporary::has_enough(input, wishes, draft))
+        {
             draft.say(type_, true, "PodsReady", message);
         } else {
             draft.say(type_, false, "WaitingForPods", message);
@@ -415,6 +422,7 @@ fn finish(
             Outcome::Working | Outcome::Retrying => Some(3),
             // Mended by a person on the data plane's side.
             Outcome::Rejected => Some(30),
+            Outcome::Done if draft.moves.is_running => Some(3),
             Outcome::Done if input.cluster.spec.offload.is_some() && offload::url_in_use(input).is_none() => {
                 Some(10)
             }

@@ -5,7 +5,7 @@ use tidemill_crd::{
     cluster::{BookiePool, Storage},
 };
 
-use super::{Action, Draft, Input, consent::Consent, rebuild, volumes};
+use super::{Action, Draft, Input, consent::Consent, drain_status, rebuild, volumes};
 use crate::{
     names::{Names, Role},
     observe::{ClaimView, SetView},
@@ -21,13 +21,21 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, wishes: &mut Wishes, dr
     for pool in &input.cluster.spec.bookie_pools {
         let name = input.names.set(Role::Bookie, Some(&pool.name));
         let set = input.observed.sets.get(&name).map(|set| with_all_who_count(input, set));
+        let temporary = draft.moves.replicas(&name);
+        let wished = temporary.unwrap_or(pool.replicas);
         let replicas = match &set {
-            Some(set) if set.replicas > pool.replicas => {
+            // The spec has not changed, so this needs no consent, and the Cluster stays Ready.
+            Some(set) if temporary.is_some() && set.replicas > wished => {
+                draft.moves.is_running = true;
+                let given = Consent { waits_for: None, ..consent.clone() };
+                shrink(input, &given, set, wished, draft, &mut Vec::new())
+            }
+            Some(set) if set.replicas > wished => {
                 shrinking = true;
-                shrink(input, consent, set, pool.replicas, draft, &mut blocked)
+                shrink(input, consent, set, wished, draft, &mut blocked)
             }
             Some(set) => {
-                let replicas = grow(input, set, pool.replicas);
+                let replicas = grow(input, set, wished);
                 shrinking |= replicas < pool.replicas;
                 replicas
             }
@@ -40,7 +48,7 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, wishes: &mut Wishes, dr
         };
         wishes.pools.push((pool.clone(), replicas));
         leftovers(input, &name, replicas, draft);
-        undrain(input, &name, replicas.min(pool.replicas), draft);
+        undrain(input, &name, replicas.min(wished), draft);
     }
     for pool in forgotten(input) {
         shrinking = true;
@@ -243,7 +251,9 @@ fn leave(
         ))),
         Some("draining") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });
-            Err(Blocked(needed(input, &uuid, "draining: its data is being copied to other bookies")))
+            let progress = drain_status::describe(input, &uuid);
+            let what = format!("draining: its data is being copied to other bookies{progress}");
+            Err(Blocked(needed(input, &uuid, &what)))
         }
         Some("lost") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });

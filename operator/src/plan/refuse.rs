@@ -47,6 +47,7 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), Refusal> {
         .and_then(|()| super::restore::check(spec))
         .and_then(|()| super::growth::check(spec))
         .and_then(|()| tidemill_crd::cluster::check_config(&spec.config))
+        .and_then(|()| spec.balance.as_ref().map_or(Ok(()), tidemill_crd::cluster::Balance::check))
         .and_then(|()| spec.common_metadata.check())
         .or_else(invalid)?;
     if spec.listeners.iter().any(|l| l.tls.is_some()) {

@@ -10,6 +10,7 @@ use super::{
     Action, Draft, Input, Quorum,
     consent::Consent,
     held::is_held,
+    nodes,
     permission::{self, Permission},
     unschedulable::is_idle,
     volumes,
@@ -44,15 +45,11 @@ pub(super) fn plan(
         old.extend(&queued);
         open += old.len();
         let (held, old): (Vec<&PodView>, Vec<&PodView>) =
-            old.into_iter().partition(|p| holds_volume(input, p));
+            old.into_iter().partition(|p| must_stay(input, p).is_some());
         let before = busy || old.iter().any(|p| is_held(draft, p));
         busy |= !held.is_empty();
         for pod in held {
-            draft.step(
-                "ReplacePod",
-                &pod.name,
-                Some("manual intervention: its PersistentVolumeClaim was deleted".to_owned()),
-            );
+            draft.step("ReplacePod", &pod.name, must_stay(input, pod));
         }
         let (never, rest): (Vec<&PodView>, Vec<&PodView>) =
             old.into_iter().partition(|p| !p.was_ready && !queued.contains(p));
@@ -75,7 +72,12 @@ pub(super) fn plan(
                 missing_pod(input, role)
                     .map(|pod| format!("{pod} to be created; see the Events of its StatefulSet"))
             })
-            .or_else(|| safe(input, quorum, role, &rest));
+            .or_else(|| safe(input, quorum, role, &rest))
+            .or_else(|| {
+                // The drain has a deadline, and a restart could interrupt the bookie that receives it.
+                let moving = draft.moves.draining.as_ref().filter(|_| role == Role::Bookie);
+                moving.map(|pod| format!("the drain of {pod}"))
+            });
         let order = order(quorum, role, rest);
         let at_once = match role {
             Role::Broker => broker_room(input, &order),
@@ -166,9 +168,15 @@ fn missing_pod(input: &Input<'_>, role: Role) -> Option<String> {
     pods.find(|pod| !input.observed.pods.contains_key(pod))
 }
 
-/// Its end would be that of a volume that is needed.
-fn holds_volume(input: &Input<'_>, pod: &PodView) -> bool {
-    input.observed.claims.get(&claim_of(&pod.name)).is_some_and(|c| volumes::goes_with_its_pod(input, c))
+/// What a pod waits for if deleting it would cost its volume.
+fn must_stay(input: &Input<'_>, pod: &PodView) -> Option<String> {
+    if input.observed.claims.get(&claim_of(&pod.name)).is_some_and(|c| volumes::goes_with_its_pod(input, c)) {
+        return Some("manual intervention: its PersistentVolumeClaim was deleted".to_owned());
+    }
+    let node = nodes::closed_node(input, pod)?;
+    Some(format!(
+        "node {node} to accept pods again or to be replaced, because its volume is tied to that node"
+    ))
 }
 
 fn replace(pod: &PodView, why: &str, announce: Option<String>, draft: &mut Draft) {

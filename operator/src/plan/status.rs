@@ -98,6 +98,7 @@ fn members(input: &Input<'_>, quorum: &Quorum) -> Option<Vec<MemberStatus>> {
                 name: v.address.split('.').next().unwrap_or_default().to_owned(),
                 role: Role::Meta.name().to_owned(),
                 state: None,
+                drain: None,
             })
         })
         .collect();
@@ -107,6 +108,7 @@ fn members(input: &Input<'_>, quorum: &Quorum) -> Option<Vec<MemberStatus>> {
         name: m.name.clone(),
         role: m.role.clone(),
         state: Some(m.state.clone()),
+        drain: super::drain_status::of(input, m),
     }));
     members.sort_by(|a, b| (&a.role, &a.name, &a.uuid).cmp(&(&b.role, &b.name, &b.uuid)));
     members.dedup_by(|a, b| a.uuid == b.uuid);

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Every new pod is unschedulable until its volume exists, and an autoscaler needs about this long to start a node.
-const PATIENCE_S: u64 = 120;
+pub(super) const PATIENCE_S: u64 = 120;
 /// How the scheduler reports nodes that suit a pod and its volume, but would break its spreading.
 const SPREAD_VIOLATED: &str = "didn't match pod topology spread constraints";
 
@@ -83,6 +83,8 @@ pub(super) fn adjust_budgets(input: &Input<'_>, closed: &[Role], children: &mut 
 
 /// While a zone has no nodes, required spreading admits one pod per zone. That is meant for new pods, but it also stops a pod that
 /// only returns to its volume. Its peers then get a label that the constraint leaves out, until it has a node.
+///
+/// Bookies that are about to leave get that label too, so that their successors start in the same zones.
 pub(super) fn relax_spreading(input: &Input<'_>, draft: &mut Draft) {
     let observed = input.observed;
     let is_blocked = |pod: &&PodView| {
@@ -92,16 +94,14 @@ pub(super) fn relax_spreading(input: &Input<'_>, draft: &mut Draft) {
                 .get(&claim_of(&pod.name))
                 .is_some_and(|claim| claim.bound && claim.uuid.is_some())
     };
-    let has_exemption = |set: &SetView| {
-        let live = observed.children.get(&("StatefulSet".to_owned(), set.name.clone()));
-        let key = "/spec/template/spec/topologySpreadConstraints/0/labelSelector/matchExpressions/0/key";
-        live.and_then(|live| live.pointer(key)).is_some_and(|key| key == LABEL_SPREAD_EXEMPT)
-    };
     for set in observed.sets.values() {
         let pods = || observed.pods.values().filter(|pod| pod.role == set.role && pod.pool == set.pool);
-        let blocked = pods().find(is_blocked).filter(|_| has_exemption(set));
+        let blocked = pods().find(is_blocked).filter(|_| has_exemption(input, set));
         for pod in pods().filter(|pod| pod.scheduled && !pod.deleting) {
+            let is_leaving = draft.moves.uncounted.contains(&pod.name);
             let for_pod = match (pod.labels.get(LABEL_SPREAD_EXEMPT), blocked) {
+                (None, _) if is_leaving => Some(pod.name.clone()),
+                (Some(_), _) if is_leaving => continue,
                 (None, Some(blocked)) => Some(blocked.name.clone()),
                 (Some(other), None) if observed.pods.get(other).is_none_or(|other| other.scheduled) => None,
                 _ => continue,
@@ -109,4 +109,11 @@ pub(super) fn relax_spreading(input: &Input<'_>, draft: &mut Draft) {
             draft.actions.push(Action::ExemptPod { name: pod.name.clone(), for_pod });
         }
     }
+}
+
+/// Whether the set's zone spreading leaves out the pods with the label. The templates of earlier operators may not.
+pub(super) fn has_exemption(input: &Input<'_>, set: &SetView) -> bool {
+    let live = input.observed.children.get(&("StatefulSet".to_owned(), set.name.clone()));
+    let key = "/spec/template/spec/topologySpreadConstraints/0/labelSelector/matchExpressions/0/key";
+    live.and_then(|live| live.pointer(key)).is_some_and(|key| key == LABEL_SPREAD_EXEMPT)
 }

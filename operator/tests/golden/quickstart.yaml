@@ -505,7 +505,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    tidemill.dev/template-form: 6c4e53b6032f
+    tidemill.dev/template-form: 6f9f30587ed4
     tidemill.dev/template-inputs: 4faafe2eadbf
   labels:
     app.kubernetes.io/component: bookie
@@ -639,6 +639,9 @@ spec:
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
       - labelSelector:
+          matchExpressions:
+          - key: tidemill.dev/spread-exempt
+            operator: DoesNotExist
           matchLabels:
             app.kubernetes.io/component: bookie
             tidemill.dev/cluster: demo

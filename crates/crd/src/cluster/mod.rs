@@ -3,6 +3,7 @@
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
 mod backups;
+mod balance;
 pub(crate) mod config;
 mod defaults;
 mod lasting;
@@ -19,6 +20,7 @@ mod tls;
 mod updates;
 mod virtual_host;
 
+pub use self::balance::Balance;
 pub use backups::{BackupStatus, Backups, RestoreMetadata};
 pub use config::{check_config, config_keys};
 pub use defaults::{default_brokers, default_meta};
@@ -36,7 +38,7 @@ pub use security::{
 };
 pub use source_registry::{SourceRegistry, SourceRegistryBasic, SourceRegistryBearer, SourceRegistryTls};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, Spread, TopicDefaults};
-pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
+pub use status::{ClusterStatus, DrainStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{AutoGrow, Storage, StoragePolicy, WhenDeleted};
 pub use tls::{CaSource, ClusterIssuerRef, IssuerRef, SecurityStatus, Tls};
 pub use updates::{UpdateStrategy, Updates, Weekday, Window};

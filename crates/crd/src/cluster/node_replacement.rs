@@ -18,6 +18,10 @@ pub struct NodeReplacement {
     /// Whether a bookie on a cordoned node is drained and moved. Until then, its disruption budget allows no eviction. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_first: Option<bool>,
+    /// If set, a cordon means removal only if the node has one of these taints, labels or annotations, as KEY or KEY=VALUE.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 16), inner(length(max = 381))))]
+    pub removal_marks: Option<Vec<String>>,
 }
 
 impl NodeReplacement {

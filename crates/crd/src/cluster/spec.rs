@@ -103,6 +103,9 @@ pub struct ClusterSpec {
     /// Pools of bookies, which store the records. A pool that is removed from the list is drained and then deleted.
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 16)))]
     pub bookie_pools: Vec<BookiePool>,
+    /// Moves stored data to emptier bookies. Overrides the same settings in `config`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balance: Option<super::Balance>,
     /// The brokers, which serve clients and store no data.
     #[serde(default)]
     pub brokers: Brokers,

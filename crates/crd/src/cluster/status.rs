@@ -78,6 +78,23 @@ pub struct MemberStatus {
     /// State of a bookie: rw, ro, limbo, draining, lost or retired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
+    /// A bookie's drain, or the estimate for one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<DrainStatus>,
+}
+
+/// A drain. Its figures are rounded, so that they rarely change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DrainStatus {
+    /// Estimated time until the bookie is empty.
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000)))]
+    pub remaining_minutes: i32,
+    /// Progress, once the drain has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 100)))]
+    pub percent: Option<i32>,
 }
 
 /// A pool of bookies.

@@ -36,10 +36,10 @@ pub(super) fn notes(
 fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -> Value {
     let mine = |key: &str| key.split_once('.').is_some_and(|(role, _)| role == part.role.name());
     let config: serde_json::Map<String, Value> = spec
-        .config
-        .iter()
+        .server_config()
+        .into_iter()
         .filter(|(key, _)| mine(key))
-        .map(|(key, value)| (key.clone(), json!(value)))
+        .map(|(key, value)| (key, json!(value)))
         .collect();
     let quorum = if part.role == Role::Meta { Vec::new() } else { names.meta_addresses(wishes.metas) };
     let broker = (part.role == Role::Broker).then(|| {

@@ -298,7 +298,7 @@ fn args(
         args.push(format!("--meta={}", names.meta_addresses(wishes.metas).join(",")));
     }
     // A number that the user gave as the memory of a broker is its budget's ceiling too.
-    for (key, value) in &spec.config {
+    for (key, value) in &spec.server_config() {
         let field = || format!("spec.config[{key}]");
         let Some((role, name)) = key.split_once('.') else {
             return Err(RenderError {

@@ -31,7 +31,9 @@ pub(super) fn spread(spec: &ClusterSpec, names: &Names, part: &Part<'_>, pod: &m
             "whenUnsatisfiable": "ScheduleAnyway",
             "labelSelector": {"matchLabels": names.selector(part.role, part.pool)},
         });
-        if key == placement.topology_key && is_required(placement.zone_spread, part.role) {
+        let is_zone = key == placement.topology_key;
+        let is_rule = is_zone && is_required(placement.zone_spread, part.role);
+        if is_rule {
             constraint["whenUnsatisfiable"] = json!("DoNotSchedule");
             // Otherwise a zone that is down would count as empty, and keep pods from restarting in the others.
             constraint["nodeTaintsPolicy"] = json!("Honor");
@@ -40,6 +42,9 @@ pub(super) fn spread(spec: &ClusterSpec, names: &Names, part: &Part<'_>, pod: &m
                 let listed = i32::try_from(part.zones.len()).ok().filter(|zones| *zones > 0);
                 constraint["minDomains"] = json!(listed.map_or(expected, |listed| listed.min(expected)));
             }
+        }
+        // A bookie that is about to leave must not count either, so that its successor prefers the same zone.
+        if is_rule || (is_zone && part.role == Role::Bookie) {
             constraint["labelSelector"]["matchExpressions"] =
                 json!([{"key": LABEL_SPREAD_EXEMPT, "operator": "DoesNotExist"}]);
         }

@@ -259,7 +259,7 @@ fn claims(ns: &str) -> Result<BTreeMap<String, String>> {
 
 /// Does what a cloud does in an upgrade or, without a drain, to a spot instance. The new machine has the name of the old one, so it
 /// starts only when no claim refers to the old disks any more.
-fn replace_node(home: &Namespace, node: &str, is_drained: bool) -> Result<()> {
+pub(super) fn replace_node(home: &Namespace, node: &str, is_drained: bool) -> Result<()> {
     let number = node.trim_start_matches("node-").parse()?;
     let drained = if is_drained { drain_first(home.name(), node) } else { Ok(()) };
     kill_node(number)?;

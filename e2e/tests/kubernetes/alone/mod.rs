@@ -3,6 +3,7 @@
 //! The harness starts tests in the order of their names, so these run before any other has begun, and nobody has to wait
 //! for others to end.
 
+mod deadlines;
 mod definitions;
 mod examples;
 mod gitops;

@@ -806,6 +806,15 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillDrainTakesTooLong
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
+          summary: Draining a bookie takes more than an hour.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_drain_remaining_seconds)
+          > 3600
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillRepairIsStuck
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillrepairisstuck

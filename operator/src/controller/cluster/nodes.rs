@@ -23,26 +23,37 @@ use tidemill_crd::Cluster;
 use crate::{
     context::Context,
     controller::PassError,
+    names::Role,
     observe::{NODE, Observed, observe_nodes},
 };
 
-/// Adds the nodes of the Cluster's volumes, if it replaces them.
+/// Adds the nodes of the Cluster's volumes, if it replaces them. A rolling update needs them too, to leave pods that could not return.
 pub(super) async fn observe(
     context: &Context,
     cluster: &Cluster,
     observed: &mut Observed,
 ) -> Result<(), PassError> {
-    if cluster.spec.node_replacement.is_none() || cluster.spec.paused {
+    let settings = cluster.spec.node_replacement.as_ref();
+    if cluster.spec.paused || (settings.is_none() && !is_updating(observed)) {
         return Ok(());
     }
-    let nodes = observe_nodes(&context.client, observed)
+    let marks = settings.and_then(|settings| settings.removal_marks.as_deref());
+    let nodes = observe_nodes(&context.client, observed, marks)
         .await
         .map_err(PassError::kube("reading nodes and volumes"))?;
-    if nodes.as_ref().is_ok_and(|nodes| !nodes.local.is_empty()) {
+    if settings.is_some() && nodes.as_ref().is_ok_and(|nodes| !nodes.local.is_empty()) {
         context.uses_nodes.notify_one();
     }
     observed.nodes = Some(nodes);
     Ok(())
+}
+
+/// Whether a pod with a volume has another revision than its StatefulSet.
+fn is_updating(observed: &Observed) -> bool {
+    observed.sets.values().filter(|set| set.role != Some(Role::Broker)).any(|set| {
+        let mut pods = observed.pods.values().filter(|pod| pod.role == set.role && pod.pool == set.pool);
+        pods.any(|pod| pod.revision != set.update_revision)
+    })
 }
 
 /// The watch starts after a reconcile has found a local volume, so an installation that does not use the feature needs no permission for them.

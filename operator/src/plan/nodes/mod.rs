@@ -1,16 +1,17 @@
 //! Replaces members whose volume is tied to a node that is removed (rule 25).
 //!
 //! ```text
-//! cordoned, pod running   drain the bookie -> retire it --------------------> delete its claim and pod
-//! gone, or pod evicted    wait -> declare the bookie lost -> check replicas -> delete its claim and pod
+//! cordoned, pod running   start a new bookie -> drain the old one -> retire it -> delete its claim and pod
+//! gone, or pod evicted    wait -> declare the bookie lost -> check replicas ----> delete its claim and pod
 //! ```
 //!
 //! The StatefulSet then creates an empty member. `volumes` retires the old bookie after the repair, and `bootstrap` swaps the voter.
 
 mod drain;
 mod stranded;
+pub(super) mod temporary;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_crd::ConditionChange;
 
@@ -22,6 +23,38 @@ use crate::{
 };
 
 const CONDITION: &str = "NodesAvailable";
+
+/// The bookies that leave their nodes, and those that are added for them. Bookies are named by their pods.
+#[derive(Debug, Default)]
+pub(super) struct Moves {
+    /// All that have to leave.
+    leaving: Vec<String>,
+    /// The one whose turn it is, and its UUID, if its drain has not begun.
+    next: Option<(String, String)>,
+    /// The one whose drain is making progress.
+    pub(super) draining: Option<String>,
+    /// Those that zone spreading must not count.
+    pub(super) uncounted: Vec<String>,
+    /// Whether a step is under way that ends without an event from the API server.
+    pub(super) is_running: bool,
+    /// The records of the pools that may have temporary bookies, by StatefulSet.
+    records: BTreeMap<String, temporary::Record>,
+}
+
+impl Moves {
+    /// The number of pods that a StatefulSet should have, if its pool may have temporary bookies.
+    pub(super) fn replicas(&self, set: &str) -> Option<i32> {
+        self.records.get(set).map(|record| record.total)
+    }
+}
+
+/// The node that the pod could not return to if it were deleted, although its volume is tied to it.
+pub(super) fn closed_node<'a>(input: &Input<'a>, pod: &PodView) -> Option<&'a str> {
+    let nodes = input.observed.nodes.as_ref()?.as_ref().ok()?;
+    let volume = nodes.local.get(&claim_of(&pod.name))?;
+    (pod.scheduled && (volume.is_closed || volume.state == NodeState::Cordoned))
+        .then_some(volume.node.as_str())
+}
 
 /// A volume that is tied to a node.
 struct Local<'a> {
@@ -91,6 +124,7 @@ pub(super) fn plan(input: &Input<'_>, quorum: &Quorum, draft: &mut Draft) -> Vec
     let lacks = |role: Role| all.iter().any(|volume| volume.is(role) && volume.is_stranded());
     let mut must_drain = settings.drains_first();
     let mut report = None;
+    let mut progress = None;
     if let Some(nodes) = too_many(input, &all) {
         let message = format!(
             "the volumes on nodes {nodes} became unavailable together, so none is replaced automatically: see docs/ops/kubernetes/replace-a-disk.md"
@@ -98,18 +132,26 @@ pub(super) fn plan(input: &Input<'_>, quorum: &Quorum, draft: &mut Draft) -> Vec
         report = Some(("TooManyNodesGone", message));
     } else {
         if !lacks(Role::Bookie) {
-            let draining = drain::plan(input, &all, must_drain, nodes.movable_is_cordoned, draft);
+            let draining = drain::plan(input, &all, must_drain, nodes.awaits_eviction, draft);
             must_drain &= !draining.may_evict;
-            report = draining.message.map(|message| ("NodeCordoned", message));
+            if draining.is_blocked {
+                report = draining.message.map(|message| ("NodeCordoned", message));
+            } else {
+                progress = draining.message;
+            }
         }
         report = match settings.after_s() {
             Ok(after_s) => stranded::plan(input, &all, voters, after_s, draft).or(report),
             Err(e) => Some(("InvalidSpec", format!("spec.nodeReplacement.after: {e}"))),
         };
     }
-    match report {
-        Some((reason, message)) => draft.say(CONDITION, false, reason, message),
-        None => draft.say(CONDITION, true, "NodesPresent", "no volume has to move"),
+    match (report, progress) {
+        (Some((reason, message)), _) => draft.say(CONDITION, false, reason, message),
+        // A drain can take hours and costs no replica, so the Cluster stays Ready. GitOps tools would otherwise time out.
+        (None, Some(message)) => {
+            draft.conditions.push(ConditionChange::new(CONDITION, false, "NodeCordoned", message));
+        }
+        (None, None) => draft.say(CONDITION, true, "NodesPresent", "no volume has to move"),
     }
 
     let mut closed = Vec::new();

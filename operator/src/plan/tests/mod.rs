@@ -1,11 +1,13 @@
 //! Tests of the plan, named after the rules of the operator.
 
 mod backups;
+mod balance;
 mod bootstrap;
 mod children;
 mod common_metadata;
 mod consent;
 mod deletion;
+mod drains;
 mod gateway;
 mod growth;
 mod health;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
 use tidemill_crd::{Outcome, cluster::NodeReplacement};
 use tidemill_types::LedgerId;
 
@@ -10,7 +11,7 @@ use super::{
     world::{ID, World},
 };
 use crate::{
-    names::Role,
+    names::{LABEL_SPREAD_EXEMPT, Names, Role},
     observe::{
         ClaimView, Dependence, LocalVolume, MemberView, MetaView, NodeState, NodesView, PodView, VoterView,
     },
@@ -19,6 +20,7 @@ use crate::{
 
 /// The time between two reconciles.
 const STEP_S: i64 = 100;
+const SET: &str = "c-bookie-hot";
 
 #[derive(Clone, Debug)]
 struct Disk {
@@ -104,6 +106,15 @@ impl NodeWorld {
         self.members().iter().any(|m| m.uuid == uuid && m.live && m.state != "retired")
     }
 
+    /// The number of ledgers on a bookie.
+    pub(super) fn load(&self, uuid: &str) -> usize {
+        self.ledgers.iter().filter(|ledger| ledger.contains(uuid)).count()
+    }
+
+    fn can_drain(&self, uuid: &str) -> bool {
+        self.members().iter().filter(|m| m.uuid != uuid && m.live && m.state == "rw").count() >= 3
+    }
+
     fn has_quorum(&self) -> bool {
         let responds = |v: &&VoterView| self.w.observed.metas.values().flatten().any(|m| m.node == v.node);
         self.voters.iter().filter(responds).count() * 2 > self.voters.len()
@@ -123,9 +134,12 @@ impl NodeWorld {
     /// What the operator sees.
     pub(super) fn observe(&self) -> World {
         let mut w = self.w.clone();
-        let volume = |disk: &Disk| LocalVolume { node: disk.node.clone(), state: self.nodes[&disk.node] };
+        let volume = |disk: &Disk| {
+            let state = self.nodes[&disk.node];
+            LocalVolume { node: disk.node.clone(), state, is_closed: state == NodeState::Cordoned }
+        };
         let local = self.disks.iter().map(|(pod, disk)| (claim_of(pod), volume(disk))).collect();
-        w.observed.nodes = Some(Ok(NodesView { local, movable_is_cordoned: false }));
+        w.observed.nodes = Some(Ok(NodesView { local, awaits_eviction: false }));
         for member in w.observed.metas.values_mut().flatten() {
             if self.voters.iter().any(|voter| voter.node == member.node) {
                 member.voters.clone_from(&self.voters);
@@ -160,8 +174,10 @@ impl NodeWorld {
 
     /// Runs for long enough to replace a node, and returns the Cluster's reason.
     pub(super) fn settle(&mut self) -> String {
-        for _ in 0..15 {
-            if self.step().verdict.outcome == Outcome::Done {
+        for _ in 0..30 {
+            let plan = self.step();
+            // A Cluster is Ready during a drain, but is reconciled often.
+            if plan.verdict.outcome == Outcome::Done && plan.look_again_s != Some(3) {
                 break;
             }
         }
@@ -170,9 +186,9 @@ impl NodeWorld {
 
     fn schedule(&mut self, pod: &PodView) {
         let is_taken = |node: &String| {
-            self.disks
-                .iter()
-                .any(|(other, disk)| disk.node == *node && self.w.observed.pods[other].role == pod.role)
+            self.disks.iter().any(|(other, disk)| {
+                disk.node == *node && self.w.observed.claims[&claim_of(other)].role == pod.role
+            })
         };
         let free = self.nodes.iter().find(|(node, state)| **state == NodeState::Present && !is_taken(node));
         if let Some(node) = free.map(|(node, _)| node.clone()).filter(|_| !self.disks.contains_key(&pod.name))
@@ -206,12 +222,14 @@ impl NodeWorld {
         }
     }
 
-    /// Moves one replica of a lost or draining bookie, so that a repair takes several reconciles.
+    /// Moves one replica of a lost or draining bookie to the emptiest one, so that a repair takes several reconciles.
     fn repair(&mut self) {
         let found = self.ledgers.iter().enumerate().find_map(|(index, ledger)| {
-            let mut members = self.members().iter();
+            let members = self.members().iter();
             let old = members.clone().find(|m| ledger.contains(&m.uuid) && m.state != "rw")?;
-            let new = members.find(|m| !ledger.contains(&m.uuid) && m.state == "rw" && m.live)?;
+            let new = members
+                .filter(|m| !ledger.contains(&m.uuid) && m.state == "rw" && m.live)
+                .min_by_key(|m| self.load(&m.uuid))?;
             ledger
                 .iter()
                 .any(|uuid| self.is_running(uuid))
@@ -233,6 +251,26 @@ impl NodeWorld {
                 self.claim(claim).uuid = Some(uuid.clone());
                 return;
             }
+            Action::Apply(set) if set["kind"] == "StatefulSet" && set["metadata"]["name"] == SET => {
+                self.apply_set(set);
+                return;
+            }
+            Action::ExemptPod { name, for_pod } => {
+                let labels = &mut self.w.pod(name).labels;
+                labels.remove(LABEL_SPREAD_EXEMPT);
+                labels.extend(for_pod.clone().map(|pod| (LABEL_SPREAD_EXEMPT.to_owned(), pod)));
+                return;
+            }
+            Action::Drain { uuid, pod, claim } if self.can_drain(uuid) => {
+                self.claim(claim).draining = true;
+                self.member(uuid).state = "draining".to_owned();
+                pod.as_str()
+            }
+            Action::Undrain { uuid, pod, claim } => {
+                self.claim(claim).draining = false;
+                self.member(uuid).state = "rw".to_owned();
+                pod.as_str()
+            }
             Action::MarkLost { uuid, pod } => {
                 assert!(!self.is_running(uuid), "{uuid} has a session");
                 self.member(uuid).state = "lost".to_owned();
@@ -240,8 +278,7 @@ impl NodeWorld {
             }
             Action::DrainForNode { uuid, pod, undo } => {
                 self.claim(&claim_of(pod)).replacing = !undo;
-                let others = self.members().iter().filter(|m| m.uuid != *uuid && m.live && m.state == "rw");
-                if !undo && others.count() < 3 {
+                if !undo && !self.can_drain(uuid) {
                     self.w.observed.refused_drain = Some(uuid.clone());
                     return;
                 }
@@ -275,6 +312,29 @@ impl NodeWorld {
         self.log.push(format!("{} {pod}", action.name()));
     }
 
+    /// Creates and deletes pods as the StatefulSet controller does.
+    fn apply_set(&mut self, set: &Value) {
+        let replicas: i32 = serde_json::from_value(set["spec"]["replicas"].clone()).unwrap();
+        let before = std::mem::replace(&mut self.w.observed.sets.get_mut(SET).unwrap().replicas, replicas);
+        self.w.store(set.clone());
+        for ordinal in before..replicas {
+            let (name, first) = (Names::pod(SET, ordinal), Names::pod(SET, 0));
+            let pod = PodView { name: name.clone(), ordinal, ..self.w.pod(&first).clone() };
+            let claim = ClaimView { name: claim_of(&name), ordinal, ..blank(self.claim(&claim_of(&first))) };
+            self.w.observed.pods.insert(name.clone(), pod);
+            self.w.observed.claims.entry(claim_of(&name)).or_insert(claim);
+            self.w.unschedule(&name, 0);
+        }
+        for name in (replicas..before).map(|ordinal| Names::pod(SET, ordinal)) {
+            assert!(
+                self.disks.get(&name).is_none_or(|disk| self.load(&disk.uuid) == 0),
+                "{name} has ledgers"
+            );
+            self.w.unschedule(&name, 0);
+            self.w.observed.pods.remove(&name);
+        }
+    }
+
     /// Checks rule 25 against what really is on the disk.
     fn delete_claim(&mut self, name: &str) {
         let old = self.claim(name).clone();
@@ -284,6 +344,15 @@ impl NodeWorld {
             assert!(!self.is_running(&disk.uuid), "{name} was deleted under a bookie that has ledgers");
             assert!(ledger.iter().any(|other| self.is_running(other)), "{name} had the last replica");
         }
-        *self.claim(name) = ClaimView { uuid: None, bound: false, replacing: false, ..old };
+        if self.w.observed.pods.contains_key(old.pod()) {
+            *self.claim(name) = blank(&old);
+        } else {
+            self.w.observed.claims.remove(name);
+        }
     }
+}
+
+/// A claim as the StatefulSet creates it.
+fn blank(like: &ClaimView) -> ClaimView {
+    ClaimView { uuid: None, bound: false, replacing: false, draining: false, ..like.clone() }
 }

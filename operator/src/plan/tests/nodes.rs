@@ -117,16 +117,23 @@ fn uncordoning_cancels_only_the_operators_own_drain() {
     let mut world = with_spare_node(5);
     world.w.member("hot", 4, "uuid-4", "draining");
     world.set("n3", Cordoned);
-    assert_eq!(world.step().verdict.reason, "NodeCordoned");
+    world.step();
+    world.step();
+    assert!(world.observe().condition("NodesAvailable").starts_with("NodeCordoned: "));
     world.set("n3", Present);
     assert_eq!(world.settle(), "Ready");
-    assert_eq!(world.log, ["Drain c-bookie-hot-3", "Undrain c-bookie-hot-3"]);
+    assert_eq!(world.log[..2], ["Drain c-bookie-hot-3", "Undrain c-bookie-hot-3"]);
+    assert_eq!(
+        world.log[2..],
+        ["Drain c-bookie-hot-5", "Retire c-bookie-hot-5", "DeleteClaim c-bookie-hot-5"]
+    );
 }
 
 #[test]
 fn a_bookie_that_cannot_be_drained_is_evicted_unless_it_has_a_last_replica() {
-    for (has_last_replica, allowed) in [(false, 1), (true, 0)] {
-        let mut world = with_spare_node(3);
+    // The budget also counts the new bookie, which finds no node.
+    for (has_last_replica, allowed) in [(false, 2), (true, 0)] {
+        let mut world = NodeWorld::new(3, 3);
         world.ledgers.extend(has_last_replica.then(|| BTreeSet::from(["uuid-0".to_owned()])));
         world.set("n0", Cordoned);
         assert_eq!(world.settle(), "NodeCordoned");
@@ -138,7 +145,7 @@ fn a_bookie_that_cannot_be_drained_is_evicted_unless_it_has_a_last_replica() {
 fn the_budget_stays_open_for_bookies_that_are_not_drained() {
     let mut world = with_spare_node(4);
     let mut mixed = world.observe();
-    mixed.observed.nodes.as_mut().unwrap().as_mut().unwrap().movable_is_cordoned = true;
+    mixed.observed.nodes.as_mut().unwrap().as_mut().unwrap().awaits_eviction = true;
     assert_eq!(mixed.max_unavailable(Role::Bookie), 1);
 
     world.w.change(&json!({"nodeReplacement": {"drainFirst": false}}));
@@ -207,8 +214,10 @@ proptest! {
                     world.evict(&node);
                 }
                 let plan = world.step();
+                // A temporary bookie's claim is deleted after its pod, and is not replaced.
+                let has_pod = |claim: &str| world.w.observed.pods.contains_key(claim.trim_start_matches("data-"));
                 let count = |role: &str| {
-                    plan.actions.iter().filter(|a| matches!(a, Action::DeleteClaim { name, .. } if name.contains(role))).count()
+                    plan.actions.iter().filter(|a| matches!(a, Action::DeleteClaim { name, .. } if name.contains(role) && has_pod(name))).count()
                 };
                 let most = usize::from(plan.verdict.reason != "TooManyNodesGone");
                 prop_assert!(count("meta") <= most && count("bookie") <= most, "{:?}", world.log);

@@ -45,6 +45,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         image_pull_secrets: vec![],
         meta: Meta { replicas: metas, ..Meta::default() },
         bookie_pools: vec![pool("hot", bookies)],
+        balance: None,
         brokers: Brokers { replicas: brokers, ..Brokers::default() },
         offload: None,
         restore_from: None,

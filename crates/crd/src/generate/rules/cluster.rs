@@ -29,6 +29,8 @@ pub(super) fn add(rules: &mut Rules<'_>) {
         "has(self.copies) || !has(self.ackQuorum) || self.ackQuorum <= 3",
         "an ackQuorum above 3 requires copies, which defaults to 3",
     );
+    rules.size("spec.balance.bytesPerSecond", "1");
+    rules.pattern("spec.nodeReplacement.removalMarks[]", "^[A-Za-z0-9][-A-Za-z0-9_./]*(=.*)?$");
     storage(rules);
     offload(rules);
     backups(rules);
