@@ -117,6 +117,17 @@ async fn merges_begin_when_the_feature_level_allows_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_merge_waits_until_its_ledger_can_have_all_replicas() {
+    let (c, b, log) = kept_for_ever(MERGE_LEVEL).await;
+    trickle(&b, &log, 0..60).await;
+    let absent = c.bookies_leave(2);
+    trickle(&b, &log, 60..70).await;
+    assert!(log.ledger_count() >= 70);
+    c.bookies_return(&absent);
+    tick_until(&b, &log, "the merge", || log.ledger_count() < 64).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_partition_drops_the_tombstones_in_its_last_ledger() {
     for is_closed in [false, true] {
         let c = compaction::cluster(|c| c.delete_horizon = Duration::from_mins(1));

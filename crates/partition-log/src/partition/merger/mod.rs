@@ -146,10 +146,15 @@ impl<'a> Merger<'a> {
         failure.map_or(Ok(true), Err)
     }
 
-    /// A merge frees next to nothing, so it never uses the headroom of full disks.
+    /// A merge frees next to nothing, so it never uses the headroom of full disks. Unless the chain is long, it also waits for
+    /// missing bookies, because its output would have fewer replicas than the ledgers that it removes.
     fn may_write(&self) -> bool {
+        let config = self.appender.config();
+        let has_bookies =
+            self.owner.available_replicas(config.replication) >= usize::from(config.replication.copies);
         self.appender.room() == Room::Free
-            && !self.owner.ctx.tier.holds_compaction_of(&self.appender.config())
+            && !self.owner.ctx.tier.holds_compaction_of(&config)
+            && (has_bookies || self.chain.with(<[_]>::len) >= LONG_CHAIN)
     }
 
     async fn is_supported(&self) -> Result<bool, RewriteError> {
