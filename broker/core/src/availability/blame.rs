@@ -6,6 +6,10 @@ use tidemill_ledger::core::path::Path;
 const ROUNDS_TO_STALL: u32 = 3;
 /// It returns after this many consecutive rounds that clear it.
 const ROUNDS_TO_RETURN: u32 = 4;
+/// Each further stall doubles that, at most this often. If its load was the cause, the probes succeed as soon as it has none.
+const MAX_DOUBLINGS: u32 = 4;
+/// Earlier stalls are forgotten after this many rounds without one, which take ten minutes.
+const ROUNDS_TO_FORGET: u32 = 120;
 
 /// What one round knows about one bookie.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +39,9 @@ pub(super) struct Blame {
     is_stalled: bool,
     /// Rounds towards the other state.
     rounds: u32,
+    /// Its recent stalls that have ended, and the rounds until they are forgotten.
+    stalls: u32,
+    forgets_in: u32,
 }
 
 impl Blame {
@@ -69,9 +76,17 @@ impl Blame {
             (Round::Cleared, false) => self.rounds.saturating_sub(1),
             (Round::AtFault, true) => 0,
         };
-        let needed = if self.is_stalled { ROUNDS_TO_RETURN } else { ROUNDS_TO_STALL };
-        if self.rounds >= needed {
-            *self = Self { is_stalled: !self.is_stalled, rounds: 0 };
+        if self.is_stalled {
+            if self.rounds >= ROUNDS_TO_RETURN << self.stalls {
+                let stalls = (self.stalls + 1).min(MAX_DOUBLINGS);
+                *self = Self { is_stalled: false, rounds: 0, stalls, forgets_in: ROUNDS_TO_FORGET };
+            }
+        } else if self.rounds >= ROUNDS_TO_STALL {
+            (self.is_stalled, self.rounds) = (true, 0);
+        } else if self.forgets_in > 0 {
+            self.forgets_in -= 1;
+        } else {
+            self.stalls = 0;
         }
     }
 }
@@ -82,7 +97,7 @@ mod tests {
 
     /// With a peer that does better, one that does not, and none.
     fn at_fault(is_stalled: bool, path: Path, is_overdue: bool) -> [bool; 3] {
-        let blame = Blame { is_stalled, rounds: 0 };
+        let blame = Blame { is_stalled, ..Blame::default() };
         [Some(true), Some(false), None]
             .map(|works_for_peer| blame.is_at_fault(Evidence { path, is_overdue, works_for_peer }))
     }
@@ -120,5 +135,22 @@ mod tests {
         assert!(after(&[AtFault]));
         assert!(after(&[Cleared, Cleared, Cleared, AtFault, Cleared, Cleared, Cleared]));
         assert!(!after(&[Cleared]));
+    }
+
+    #[test]
+    fn each_further_stall_doubles_the_return_until_a_quiet_time() {
+        let mut blame = Blame::default();
+        let rounds_to_return = |quiet_rounds: usize| {
+            for round in std::iter::repeat_n(Cleared, quiet_rounds).chain([AtFault; 3]) {
+                blame.step(round);
+            }
+            let mut rounds = 0;
+            while blame.is_stalled() {
+                blame.step(Cleared);
+                rounds += 1;
+            }
+            rounds
+        };
+        assert_eq!([0, 0, 100, 0, 0, 0, 130].map(rounds_to_return), [4, 8, 16, 32, 64, 64, 4]);
     }
 }

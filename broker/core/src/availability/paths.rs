@@ -96,6 +96,10 @@ impl Availability {
     /// Those of `bookies` that this broker reaches promptly and that finish its writes, for another broker to compare with.
     pub(super) async fn prompt_bookies(&self, bookies: &[BookieId]) -> Result<Vec<BookieId>, RequestError> {
         RequestError::check_count("bookies", bookies.len(), 1, MAX_BOOKIES)?;
+        // A stalled broker is prompt because it has no load. As a witness, it would make the next overloaded one give up too.
+        if self.is_stalled() {
+            return Ok(Vec::new());
+        }
         let overdue = self.ownership.logs().ledgers.overdue_bookies();
         let mut own = self.probe_all(bookies, PROMPT).await;
         own.retain(|(bookie, path)| *path == Path::Prompt && !overdue.contains(bookie));
