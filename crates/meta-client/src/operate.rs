@@ -74,6 +74,10 @@ pub struct MetaStatus {
     pub warnings: Option<Vec<(String, String)>>,
     /// Whether its disk finishes its work.
     pub disk: DiskCondition,
+    /// The size of its file system, or 0 if that is unknown.
+    pub total_bytes: u64,
+    /// What it can still write there.
+    pub free_bytes: u64,
 }
 
 /// One step of a change of members.
@@ -273,6 +277,8 @@ impl From<StatusResponse> for MetaStatus {
         let id = |b: &[u8]| uuid::Uuid::from_slice(b).ok();
         Self {
             disk: r.disk().into(),
+            total_bytes: r.total_bytes,
+            free_bytes: r.free_bytes,
             node: r.node,
             member: id(&r.member).map(MemberId),
             cluster: id(&r.cluster).map(ClusterId),

@@ -31,14 +31,15 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
     let (leader, address) = node.leader();
     let condition = node.watchdog.condition();
     // The status must not wait for a disk that hangs.
-    let log_bytes = if condition == DiskCondition::Working {
+    let (log_bytes, space) = if condition == DiskCondition::Working {
         let (disk, folder) = (node.disk.clone(), node.dir.join("log"));
-        tidemill_runtime::work::blocking(move || disk.list(&folder))
-            .await
-            .map_err(|e| stopping(&e))?
-            .map_or(0, |items| items.iter().map(|i| i.len).sum())
+        let (items, space) =
+            tidemill_runtime::work::blocking(move || (disk.list(&folder), disk.space(&folder)))
+                .await
+                .map_err(|e| stopping(&e))?;
+        (items.map_or(0, |items| items.iter().map(|i| i.len).sum()), space.ok())
     } else {
-        0
+        (0, None)
     };
     let membership = &m.membership_config;
     let voters = membership
@@ -73,6 +74,8 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         spread,
         wall_ms: Some(node.clock.realtime_ms()),
         disk: tidemill_proto::meta::DiskCondition::from(condition).into(),
+        total_bytes: space.as_ref().map_or(0, |space| space.total),
+        free_bytes: space.as_ref().map_or(0, |space| space.free),
         placement: node.duties.placement.status(),
         repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten(),
     })

@@ -139,6 +139,8 @@ mod tests {
             placement: None,
             warnings: None,
             disk: tidemill_types::disk::DiskCondition::Working,
+            total_bytes: 0,
+            free_bytes: 0,
         }
     }
 

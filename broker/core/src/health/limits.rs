@@ -1,11 +1,12 @@
 //! Warns of the disks and the limits that are nearly used up, before they stop writes. The quorum's leader reports its own limits.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tidemill_metadata::limits::MAX_CHAIN;
+use tidemill_runtime::open_files;
 use tidemill_types::{
     GroupName, PartitionId,
     usage::{NEAR_LIMIT, Usage},
@@ -28,6 +29,9 @@ use crate::{
 pub(crate) const LIMITS_TAG: u8 = 121;
 /// A broker responds from memory.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A quorum member asks its file system.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
+const DISK_FILLING: &str = "DiskFilling";
 /// The most limits of one kind of holder that a broker reports.
 const MAX_REPORTED: usize = 100;
 
@@ -65,17 +69,21 @@ impl Diagnostics {
             (RequestContext::system(ctx.deadline.at_most(TIMEOUT)), self.metadata.other_brokers());
         let requests =
             join_all(others.iter().map(|other| self.router.send(&own, other, Scoped((), AskLimits))));
-        let (responses, disks) =
-            tokio::join!(requests, ask_for_disks(&self.metadata, &self.ownership, ctx.deadline));
+        let (responses, disks, of_quorum) = tokio::join!(
+            requests,
+            ask_for_disks(&self.metadata, &self.ownership, ctx.deadline),
+            self.filling_quorum_disks()
+        );
         let mut findings = Vec::new();
         for (bookie, disk) in disks {
             let usage = Usage::bytes("disk space", disk.total_bytes - disk.free_bytes, disk.total_bytes);
             if usage.is_near_limit() {
                 let name = self.metadata.mirror().table().member(bookie).map(|member| member.name.clone());
                 let subject = Subject::Bookie(name.unwrap_or_else(|| bookie.to_string()));
-                findings.push(Finding::new("DiskFilling", subject, usage.to_string()));
+                findings.push(Finding::new(DISK_FILLING, subject, usage.to_string()));
             }
         }
+        findings.extend(of_quorum);
         let mut limits = self.own_limits();
         for response in responses {
             match response {
@@ -94,6 +102,21 @@ impl Diagnostics {
         self.describe(ctx, &findings)
     }
 
+    async fn filling_quorum_disks(&self) -> Vec<Finding> {
+        // A member can be known under several addresses.
+        let mut found = BTreeMap::new();
+        for (address, status) in self.metadata.client().status_of_all_within(QUORUM_TIMEOUT).await {
+            let Ok(status) = status else { continue };
+            let used = status.total_bytes.saturating_sub(status.free_bytes);
+            let usage = Usage::bytes("disk space", used, status.total_bytes);
+            if usage.is_near_limit() {
+                let finding = Finding::new(DISK_FILLING, Subject::QuorumMember(address), usage.to_string());
+                found.insert(status.node, finding);
+            }
+        }
+        found.into_values().collect()
+    }
+
     fn own_limits(&self) -> Vec<(Holder, String)> {
         let mut found = Vec::new();
         for log in self.ownership.owned().logs() {
@@ -107,20 +130,27 @@ impl Diagnostics {
         let near =
             queues.filter_map(|(name, counted)| Some((Holder::Queue(name), counted.near_limit?.to_string())));
         found.extend(near.take(MAX_REPORTED));
-        let near = self.memory_usage().into_iter().filter(Usage::is_near_limit);
-        found.extend(near.map(|usage| (Holder::Broker(self.node.config().name.clone()), usage.to_string())));
+        let broker = || Holder::Broker(self.node.config().name.clone());
+        let mut own = self.node.metrics().transactions.near_limit();
+        own.extend(self.memory_usage());
+        own.extend(open_files::usage().map(|(open, limit)| Usage::count("open files", open, limit)));
+        found.extend(own.into_iter().filter(Usage::is_near_limit).map(|usage| (broker(), usage.to_string())));
+        for (listener, usage) in self.node.memory().connection_counts().near_limit() {
+            found.push((broker(), format!("{usage} on the listener {listener}")));
+        }
         found
     }
 
     /// The pools whose contents last, and are refused when there is no room. One user, queue or partition may have all that a pool
     /// holds, so the limit is that of one holder.
-    fn memory_usage(&self) -> [Usage; 10] {
+    fn memory_usage(&self) -> [Usage; 11] {
         let pools = self.node.pools();
         [
             ("memory for topics, queues and exchanges", &pools.objects),
             ("memory for connections", &pools.connections),
             ("memory for channels and streams", &pools.channels),
             ("memory for consumer groups", &pools.groups),
+            ("memory for idempotent producers", &pools.producers),
             ("memory for transactional ids", &pools.transactional_ids),
             ("memory for the backlogs of queues", &pools.queue_state),
             ("memory for deduplication ids", &pools.deduplication),

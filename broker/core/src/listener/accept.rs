@@ -55,6 +55,8 @@ impl Listener {
     #[must_use]
     pub fn new(policy: Policy, context: &FrontContext) -> Arc<Self> {
         let Policy { name, max_connections, authentication, quota, operations } = policy;
+        let connections = context.listener_metrics.connections(name.0);
+        context.slot.memory().connection_counts().add(name.0, connections.clone(), max_connections);
         Arc::new(Self {
             name,
             authentication,
@@ -63,7 +65,7 @@ impl Listener {
             slot: context.slot.clone(),
             max_connections,
             holder: Holder::default(),
-            connections: context.listener_metrics.connections(name.0),
+            connections,
             refused_connections: context.listener_metrics.refused_connections(name.0),
             renewed_connections: context.listener_metrics.renewed_connections(name.0),
             draining: context.tokens.close_server.child_token(),

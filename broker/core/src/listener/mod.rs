@@ -12,6 +12,7 @@
 
 mod accept;
 mod closing;
+mod counts;
 mod expiry;
 mod headers;
 pub mod http;
@@ -28,6 +29,7 @@ mod socket;
 mod tests;
 mod window;
 
+pub(crate) use self::counts::ConnectionCounts;
 pub use self::{
     accept::Listener,
     memory::SessionMemory,

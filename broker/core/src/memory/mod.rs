@@ -12,7 +12,10 @@ use tidemill_partition_log::LogMemory;
 
 pub use self::table::{budget_within, max_resident_bytes};
 pub(crate) use self::{records::record_bytes, table::Pools};
-use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
+use crate::{
+    access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError,
+    listener::ConnectionCounts,
+};
 
 /// The memory of a partition log with an open ledger, without its records.
 pub(crate) const LOG_BYTES: usize = 4 << 10;
@@ -35,6 +38,7 @@ pub struct Memory {
     bucket_cache: Mutex<Share>,
     bookie_backlog: Mutex<Share>,
     min_bookie_backlog: u64,
+    connection_counts: ConnectionCounts,
 }
 
 impl Memory {
@@ -45,7 +49,19 @@ impl Memory {
         let bucket_cache = Mutex::new(Share::new(pools.bucket_cache.clone()));
         let bookie_backlog = Mutex::new(Share::new(pools.bookie_backlog.clone()));
         let min_bookie_backlog = table::min_bookie_backlog(config);
-        Self { pools, wait: config.produce_wait(), bucket_cache, bookie_backlog, min_bookie_backlog }
+        Self {
+            pools,
+            wait: config.produce_wait(),
+            bucket_cache,
+            bookie_backlog,
+            min_bookie_backlog,
+            connection_counts: ConnectionCounts::default(),
+        }
+    }
+
+    /// Connections are limited by their number as well as by their memory.
+    pub(crate) fn connection_counts(&self) -> &ConnectionCounts {
+        &self.connection_counts
     }
 
     pub(crate) fn pools(&self) -> &Pools {

@@ -8,6 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
+use tidemill_types::usage::Usage;
 
 use super::declare::declare_metrics;
 
@@ -29,6 +30,8 @@ declare_metrics! {
             "Largest distance between the high watermark and the last stable offset in any partition";
         /// For each coordinator with unfinished transactions: their number, and when the oldest began.
         coordinators: Arc<Mutex<BTreeMap<u32, (i64, i64)>>>;
+        /// The coordinators that are near their limit on ids.
+        crowded: Arc<Mutex<BTreeMap<u32, Usage>>>;
     }
 }
 
@@ -43,6 +46,22 @@ impl TransactionMetrics {
         } else {
             coordinators.insert(index, (count, oldest));
         }
+    }
+
+    /// Records how many transactional ids a coordinator has.
+    pub(crate) fn note_ids(&self, index: u32, ids: usize, limit: usize) {
+        let usage = Usage::count("the transactional ids of one coordinator", ids as u64, limit as u64);
+        let mut crowded = self.crowded.lock();
+        if usage.is_near_limit() {
+            crowded.insert(index, usage);
+        } else {
+            crowded.remove(&index);
+        }
+    }
+
+    /// The ids of each coordinator that is near its limit.
+    pub(crate) fn near_limit(&self) -> Vec<Usage> {
+        self.crowded.lock().values().copied().collect()
     }
 
     /// Updates the gauges with the oldest start time and the largest lag among the partitions.

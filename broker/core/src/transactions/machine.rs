@@ -137,6 +137,7 @@ impl StateMachine for TransactionMachine {
         let started =
             self.state.unfinished().filter_map(|entry| Some(entry.transaction.as_ref()?.started_ms));
         metrics.note_coordinator(self.partition.index, started);
+        metrics.note_ids(self.partition.index, self.state.entries().len(), Settings::default().max_ids);
         let pressure = self.update_pressure(now);
         // Ids expire only once both the quorum's clock and this broker's say so.
         if let Some(quorum_ms) = self.transactions.ownership.logs().meta.quorum_time_ms() {
@@ -182,11 +183,9 @@ impl StateMachine for TransactionMachine {
 
 impl Drop for TransactionMachine {
     fn drop(&mut self) {
-        self.transactions
-            .node
-            .metrics()
-            .transactions
-            .note_coordinator(self.partition.index, std::iter::empty());
+        let metrics = &self.transactions.node.metrics().transactions;
+        metrics.note_coordinator(self.partition.index, std::iter::empty());
+        metrics.note_ids(self.partition.index, 0, 0);
     }
 }
 

@@ -26,7 +26,7 @@ impl FileShare {
     /// The more the cluster depends on a port, the longer it accepts connections.
     pub(super) fn of(protocol: Protocol) -> Self {
         let sixteenths = match protocol {
-            Protocol::Kafka { .. } | Protocol::Amqp | Protocol::Http => 10,
+            Protocol::Kafka { .. } | Protocol::Amqp | Protocol::Http => crate::open_files::CLIENT_SIXTEENTHS,
             Protocol::Broker => 12,
             Protocol::Internal => 13,
             Protocol::Monitoring => 14,
