@@ -103,6 +103,8 @@ pub struct Settings {
     pub one_bookie: bool,
     /// Bookies have the small segments of the packing scenario, and brokers serve Kafka's protocol.
     pub packing: bool,
+    /// Bookies are balanced although they store only kilobytes.
+    pub balances: bool,
     /// The network of the overload scenario. With it, the roles have that scenario's settings.
     pub network: Option<Network>,
 }
@@ -293,6 +295,9 @@ impl Host {
                     compare_every_ms: 10_000,
                     ..MetaConfig::default()
                 };
+                if self.settings.balances {
+                    config.balance_min_bytes = 1 << 10;
+                }
                 if let Some(node) = node {
                     config = overload::config::meta(config, node);
                 }

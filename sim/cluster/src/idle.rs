@@ -47,6 +47,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
             time_settle_ms: TIME_SETTLE_MS,
             one_bookie: true,
             packing: false,
+            balances: false,
             network: None,
         };
         let metas = metas.iter().map(|name| (*name, Role::Meta));

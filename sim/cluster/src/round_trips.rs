@@ -42,6 +42,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         time_settle_ms: TIME_SETTLE_MS,
         one_bookie: false,
         packing: false,
+        balances: false,
         network: None,
     };
     let roles = std::iter::once((META, Role::Meta))

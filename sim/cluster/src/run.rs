@@ -54,6 +54,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         time_settle_ms: TIME_SETTLE_MS,
         one_bookie: false,
         packing: plan.packing,
+        balances: plan.rotation,
         network: None,
     };
     let mut hosts = BTreeMap::new();

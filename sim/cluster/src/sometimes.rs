@@ -31,6 +31,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("limbo cleared", "limbo is over"),
     ("damage at rest found", "stored entries are corrupt"),
     ("ledger repaired", "repaired ledger="),
+    ("replica moved for balance", "a replica moves to balance the bookies"),
     ("bookie declared lost", "it is declared lost"),
     ("process ended by a failed sync", "storage engine stopped"),
     ("owner did not roll in time", "the owner did not roll a ledger in time"),

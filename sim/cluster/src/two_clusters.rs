@@ -44,6 +44,7 @@ pub fn run(seed: u64, has_kills: bool, trace: &Trace) -> Result<Outcome> {
             time_settle_ms: TIME_SETTLE_MS,
             one_bookie: true,
             packing: false,
+            balances: false,
             network: None,
         };
         for (name, role) in own.hosts() {

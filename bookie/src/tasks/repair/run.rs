@@ -97,7 +97,10 @@ impl Worker {
                     move_checked = (!matches!(purpose, Purpose::Repair)).then(Instant::now);
                     match purpose {
                         Purpose::Repair | Purpose::Spread => {}
-                        Purpose::Balance(source) => table = table.with_draining(source),
+                        Purpose::Balance(source) => {
+                            tracing::debug!(target: "tidemill_rare", "a replica moves to balance the bookies");
+                            table = table.with_draining(source);
+                        }
                         Purpose::Outdated => {
                             self.give_way(record).await;
                             return false;

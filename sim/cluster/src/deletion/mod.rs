@@ -82,6 +82,7 @@ pub(crate) fn settings(plan: &Plan) -> Settings {
         time_settle_ms: 1_500,
         one_bookie: true,
         packing: false,
+        balances: false,
         network: None,
     }
 }

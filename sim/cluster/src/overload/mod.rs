@@ -53,6 +53,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         time_settle_ms: TIME_SETTLE_MS,
         one_bookie: false,
         packing: false,
+        balances: false,
         network: Some(network.clone()),
     };
     let (machines, mut hosts) = (Machines::default(), BTreeMap::new());
