@@ -12,7 +12,6 @@
 
 mod accept;
 mod closing;
-mod counts;
 mod expiry;
 mod headers;
 pub mod http;
@@ -29,7 +28,6 @@ mod socket;
 mod tests;
 mod window;
 
-pub(crate) use self::counts::ConnectionCounts;
 pub use self::{
     accept::Listener,
     memory::SessionMemory,

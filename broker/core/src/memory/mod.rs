@@ -1,5 +1,6 @@
 //! The owner of a broker's memory. It creates every pool, and the other parts only use them.
 
+mod connections;
 mod records;
 mod table;
 
@@ -11,11 +12,8 @@ pub(crate) use tidemill_memory::{Direction, Holder, Pool, Share};
 use tidemill_partition_log::LogMemory;
 
 pub use self::table::{budget_within, max_resident_bytes};
-pub(crate) use self::{records::record_bytes, table::Pools};
-use crate::{
-    access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError,
-    listener::ConnectionCounts,
-};
+pub(crate) use self::{connections::ConnectionCounts, records::record_bytes, table::Pools};
+use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
 
 /// The memory of a partition log with an open ledger, without its records.
 pub(crate) const LOG_BYTES: usize = 4 << 10;

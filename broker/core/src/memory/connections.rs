@@ -11,7 +11,7 @@ use tidemill_types::usage::Usage;
 pub(crate) struct ConnectionCounts(Mutex<BTreeMap<&'static str, (Gauge, usize)>>);
 
 impl ConnectionCounts {
-    pub(super) fn add(&self, listener: &'static str, open: Gauge, limit: usize) {
+    pub(crate) fn add(&self, listener: &'static str, open: Gauge, limit: usize) {
         self.0.lock().insert(listener, (open, limit));
     }
 
