@@ -78,6 +78,16 @@ pub(super) static ROWS: &[Row] = &[
             "a bookie on a cordoned node is no longer drained before its volume is given up",
         ),
     ),
+    (
+        "spec.nodeReplacement",
+        "removalMarks",
+        When(
+            |e| has_value(e) && (!had_value(e) || loses_item(e)),
+            Advice,
+            "a bookie on a cordoned node without one of the marks is evicted without a drain",
+        ),
+    ),
+    ("spec.balance", "bytesPerSecond enabled", Rule(PodsRestart)),
     // Backups and restores
     (
         "spec.backups",
@@ -315,7 +325,8 @@ pub(super) static ROWS: &[Row] = &[
     (
         "spec.config.meta",
         "session-ttl-ms raft-heartbeat-ms raft-election-min-ms raft-election-max-ms tick-ms snapshot-every \
-         rebalance-after-ms lost-after-ms repair-grace-ms compare-every-ms repairs-per-bookie purge-wait-ms",
+         rebalance-after-ms lost-after-ms repair-grace-ms compare-every-ms repairs-per-bookie purge-wait-ms \
+         balance balance-min-bytes",
         Rule(PodsRestart),
     ),
     (
@@ -324,7 +335,7 @@ pub(super) static ROWS: &[Row] = &[
          control-queue index-cache-bytes first-touch-reads disk-read-only-percent disk-read-write-percent \
          disk-reserve-bytes disk-recovery-stop-percent recent-bytes scrub-interval-ms scrub-bytes-per-second \
          rewrite-live-percent rewrite-bytes-per-second sort-segments pack-entries reuse-segments \
-         repair-bytes-per-second gc-pass-ms",
+         repair-bytes-per-second balance-bytes-per-second gc-pass-ms",
         Rule(PodsRestart),
     ),
     (
