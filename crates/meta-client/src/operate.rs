@@ -34,7 +34,7 @@ pub struct VoterInfo {
 }
 
 /// What one member says of itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct MetaStatus {
     /// Raft node id.
     pub node: u64,
