@@ -14,14 +14,14 @@ fn a_leader_whose_disk_hangs_hands_over_and_follows_once_it_has_recovered() {
         c.slow_disk(old, HANG);
         c.until("it reports the stall", 30, |c| c.metric(old, "disk_stalled") == 1);
         c.slow_disk(old, Duration::ZERO);
-        c.until("only another member leads", 15, |c| {
-            c.metric(old, "leads") == 0 && c.metric(c.roles()[0], "leads") == 1
-        });
+        // The old leader's own gauge depends on a clock, and metrics are read outside the simulated time.
+        c.until("another member leads", 15, |c| c.roles()[0] != old && c.metric(c.roles()[0], "leads") == 1);
         let [new, ..] = c.roles();
         let term = c.metric(new, "term");
         c.assert_serves(15);
         c.until("it has recovered", 60, |c| c.metric(old, "disk_stalled") == 0);
         assert_eq!((c.roles()[0], c.metric(old, "term"), c.expiries()), (new, term, 0));
+        assert_eq!(c.metric(old, "leads"), 0);
     });
 }
 

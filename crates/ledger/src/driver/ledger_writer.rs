@@ -3,7 +3,7 @@
 use std::{sync::Arc, task::Waker};
 
 use bytes::Bytes;
-use tidemill_types::{Body, EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{Body, BookieId, EntryId, LedgerId, LedgerRecord};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
@@ -107,6 +107,20 @@ impl LedgerWriter {
     #[must_use]
     pub fn in_flight_bytes(&self) -> u64 {
         self.shared.inner.lock().core.in_flight_bytes()
+    }
+
+    /// Whether so many members keep their connections but owe confirmations that a recovery could not fence the ledger. Only this
+    /// writer can then continue it, by replacing them.
+    #[must_use]
+    pub fn would_block_recovery(&self) -> bool {
+        let (owing, ack_quorum): (Vec<BookieId>, u8) = {
+            let core = &self.shared.inner.lock().core;
+            let owing = core.unacknowledged().filter(|(_, bytes)| *bytes > 0).map(|(bookie, _)| bookie);
+            (owing.collect(), core.record().ack_quorum)
+        };
+        let client = &self.shared.shared;
+        let is_connected = |bookie: &BookieId| client.link(*bookie).away_for(client.now()).is_zero();
+        owing.into_iter().filter(is_connected).count() >= usize::from(ack_quorum)
     }
 
     /// Events from now on, and what was wanted before. One receiver per writer: a second call takes over.

@@ -192,6 +192,22 @@ async fn an_idle_ledger_is_closed_and_the_next_produce_opens_another() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_waits_for_hung_bookies_that_the_next_owner_would_need() {
+    for (hang, expected) in [(25, LogState::Closed), (60, LogState::Dropped)] {
+        let c = Cluster::new();
+        let log = c.serve(&c.broker(1)).await;
+        produce(&log, "a").await;
+        c.hold_adds(true);
+        let _held = submit(&log, batch(&["b"], None)).await;
+        let recover = async {
+            tokio::time::sleep(std::time::Duration::from_secs(hang)).await;
+            c.hold_adds(false);
+        };
+        assert_eq!(tokio::join!(log.release(), recover).0, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_finishes_what_is_in_flight_and_leaves_a_closed_chain() {
     let c = Cluster::new();
     let b = c.broker(1);

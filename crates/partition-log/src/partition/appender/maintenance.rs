@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemill_types::Replication;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{Appender, producer_memory::SMALL_BYTES, state::OpenLedger};
 use crate::{Activity, CompactionStatus, Description, LogState, failures::Position, schedule::Deadline};
@@ -19,6 +19,8 @@ const MAX_REST: Duration = Duration::from_mins(10);
 const PLACEMENT_ROLL_AGE: Duration = Duration::from_mins(1);
 /// Each partition checks its placement once in this many seconds, at its own time, so that a new node does not roll all at once.
 const PLACEMENT_CHECK_SECONDS: u64 = 30;
+/// How long a release waits for the writer to replace hung bookies, if the next owner could not fence the ledger without them.
+const RELEASE_BESIDE_HUNG_BOOKIES: Duration = Duration::from_secs(45);
 
 impl Appender {
     /// Asks for maintenance, once for all writes between two ticks. The caller holds the state's lock.
@@ -146,13 +148,20 @@ impl Appender {
             }
             self.drive_if_needed(&mut state);
         }
-        let stopped = self.wait_for_phase(|s| matches!(s, LogState::Closed | LogState::Dropped));
-        match timeout(self.owner.ctx.config.produce_wait, stopped).await {
-            Ok(state) => state,
-            Err(_) => {
-                self.drop_log("writes in flight did not finish in time");
-                LogState::Dropped
+        let (began, mut wait) = (Instant::now(), self.owner.ctx.config.produce_wait);
+        let mut was_needed = false;
+        loop {
+            let stopped = self.wait_for_phase(|s| matches!(s, LogState::Closed | LogState::Dropped));
+            if let Ok(state) = timeout(wait, stopped).await {
+                return state;
             }
+            let is_needed = self.state.lock().open.as_ref().is_some_and(|o| o.writer.would_block_recovery());
+            // The bookies may have been replaced a moment ago, so the close gets one more wait.
+            if !(is_needed || was_needed) || began.elapsed() >= RELEASE_BESIDE_HUNG_BOOKIES {
+                self.drop_log("writes in flight did not finish in time");
+                return LogState::Dropped;
+            }
+            (was_needed, wait) = (is_needed, wait.max(Duration::from_secs(1)));
         }
     }
 
