@@ -13,7 +13,6 @@ use tidemill_e2e::kube::{
     CLUSTER, Load, Namespace, Operator, Size, Turn, apply, client, cluster, drain, get, kubectl, list, ready,
     seen, uncordon, until,
 };
-use tidemill_e2e::tidemill;
 
 use super::{gitops::replace_node, nodes::nodes};
 use crate::auto_grow::lines;
@@ -70,7 +69,7 @@ fn run(namespace: &Namespace, disks: &LocalDisks) -> Result<()> {
         LIMIT,
     )?;
 
-    let admin = Admin::of(ns)?;
+    let admin = Admin(ns);
     let stop = AtomicBool::new(false);
     let fewest = thread::scope(|scope| {
         let watching = scope.spawn(|| admin.watch(&stop));
@@ -103,7 +102,7 @@ fn run(namespace: &Namespace, disks: &LocalDisks) -> Result<()> {
 }
 
 /// Replaces `node` under a load that runs on `other`.
-fn upgrade(namespace: &Namespace, admin: &Admin, node: &str, other: &str) -> Result<()> {
+fn upgrade(namespace: &Namespace, admin: &Admin<'_>, node: &str, other: &str) -> Result<()> {
     let ns = namespace.name();
     let load = Load::start_on(other, ns, 50)?;
     let bookies = bookies_on(ns, node)?.len();
@@ -150,22 +149,13 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The command line on this machine, which outlasts every node.
-struct Admin {
-    server: String,
-}
+/// The command line in a pod of this namespace. Its calls fail while the pod's node goes, so callers repeat them.
+struct Admin<'a>(&'a str);
 
-impl Admin {
-    fn of(ns: &str) -> Result<Self> {
-        let service = get(ns, "service", CLUSTER)?.context("there is no client Service")?;
-        let address = service["spec"]["clusterIP"].as_str().context("the Service has no address")?;
-        Ok(Self { server: format!("--server=http://{address}:7450") })
-    }
-
+impl Admin<'_> {
     fn list(&self, command: &[&str]) -> Result<Vec<Value>> {
-        let mut args = command.to_vec();
-        args.extend(["--output=json", self.server.as_str()]);
-        Ok(serde_json::from_str(&tidemill(&args, b"", Duration::from_secs(60))?.ok()?.stdout)?)
+        let args = [command, &["--output=json"]].concat();
+        Ok(serde_json::from_str(&client(self.0, CLUSTER, &args, "", Duration::from_secs(60))?)?)
     }
 
     /// The lowest number of replicas that any closed ledger has on running bookies, without those in `gone`.
@@ -198,7 +188,7 @@ impl Admin {
             if stop.load(Ordering::Relaxed) {
                 return Ok(fewest);
             }
-            thread::park_timeout(Duration::from_secs(3));
+            thread::park_timeout(Duration::from_secs(5));
         }
     }
 
