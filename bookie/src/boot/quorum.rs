@@ -224,10 +224,9 @@ pub(crate) async fn open_session(
                 copy_bytes_per_second: copy_rate.load(std::sync::atomic::Ordering::Relaxed),
                 copy_limit_bytes_per_second: copy_limit,
             }),
-            degraded_ledgers: 0,
-            cannot_write: false,
             read_only: space::is_read_only(&info),
             disk: watchdog.condition(),
+            ..RenewalReport::default()
         }
     });
     quorum.session(spec, &report).await

@@ -391,6 +391,7 @@ fn report(ownership: &Arc<Ownership>) -> tidemill_meta_client::ReportSource {
     Arc::new(move || RenewalReport {
         degraded_ledgers: degraded.load(Ordering::Relaxed),
         cannot_write: ownership.upgrade().is_some_and(|ownership| !ownership.can_write()),
+        open_bytes: ownership.upgrade().map(|o| o.logs().ledgers.open_bytes()).unwrap_or_default(),
         ..RenewalReport::default()
     })
 }

@@ -122,7 +122,7 @@ pub(super) fn text(b: &v1::BookieNeeds) -> String {
         escape(&m.name),
         m.id,
         m.state,
-        if m.live { "yes" } else { "no" },
+        crate::cluster::liveness(&m),
         b.named,
         b.ledgers,
         bytesize::ByteSize(b.bytes),
@@ -134,7 +134,7 @@ fn json_of(b: &v1::BookieNeeds) -> serde_json::Value {
     let m = b.member.clone().unwrap_or_default();
     json!({
         "name": m.name, "id": m.id, "state": m.state, "live": m.live, "address": m.address, "zone": m.zone,
-        "node": m.node,
+        "node": m.node, "stalled": m.stalled,
         "named": b.named, "ledgers": b.ledgers, "bytes": b.bytes,
         "drain": b.drain.as_ref().map(drain_json),
         "needs": b.needs.iter().map(|n| json!({

@@ -226,13 +226,22 @@ fn short(ms: i64) -> String {
 fn member_json(m: &v1::Member) -> serde_json::Value {
     json!({
         "id": m.id, "role": m.role, "name": m.name, "address": m.address, "zone": m.zone, "state": m.state,
-        "live": m.live, "freeBytes": m.free_bytes, "load": m.load, "node": m.node,
+        "live": m.live, "freeBytes": m.free_bytes, "load": m.load, "node": m.node, "stalled": m.stalled,
     })
 }
 
 /// Room on its disks; a broker has none.
 fn free(m: &v1::Member) -> String {
     if m.role == "bookie" { bytesize::ByteSize(m.free_bytes).to_string() } else { "-".to_owned() }
+}
+
+/// Whether a member has a session, and whether its disks work.
+pub(crate) fn liveness(member: &v1::Member) -> &'static str {
+    match (member.live, member.stalled) {
+        (true, true) => "yes (disk stalled)",
+        (true, false) => "yes",
+        (false, _) => "no",
+    }
 }
 
 fn print_members(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliError> {
@@ -247,7 +256,7 @@ fn print_members(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliE
                 m.name.clone(),
                 m.role.clone(),
                 m.state.clone(),
-                if m.live { "yes" } else { "no" }.to_owned(),
+                liveness(m).to_owned(),
                 m.load.to_string(),
                 m.address.clone(),
             ],

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use tidemill_metadata::State;
-use tidemill_proto::meta::{CapacityReport, PlacementStatus};
-use tidemill_types::{BookieId, BookieState};
+use tidemill_proto::meta::{CapacityReport, OpenBytes, PlacementStatus};
+use tidemill_types::{BookieId, BookieState, MemberId};
 
 /// Shared by the service and the auditor.
 #[derive(Debug, Default)]
 pub(crate) struct Placement {
     capacities: Mutex<BTreeMap<BookieId, CapacityReport>>,
+    /// What the open ledgers of each broker store on each bookie.
+    open: Mutex<BTreeMap<MemberId, Vec<(BookieId, u64)>>>,
     status: Mutex<Option<PlacementStatus>>,
 }
 
@@ -18,6 +20,24 @@ impl Placement {
     /// Records the report of a bookie's renewal.
     pub(crate) fn heard(&self, bookie: BookieId, report: CapacityReport) {
         self.capacities.lock().insert(bookie, report);
+    }
+
+    /// Records the report of a broker's renewal.
+    pub(crate) fn heard_open(&self, broker: MemberId, report: &[OpenBytes]) {
+        let parse =
+            |open: &OpenBytes| Some((MemberId(uuid::Uuid::from_slice(&open.bookie).ok()?), open.bytes));
+        self.open.lock().insert(broker, report.iter().filter_map(parse).collect());
+    }
+
+    /// The bytes of open ledgers on each bookie. The reports of brokers without a session are forgotten.
+    pub(super) fn open_bytes(&self, state: &State) -> BTreeMap<BookieId, u64> {
+        let (mut reports, mut sums) = (self.open.lock(), BTreeMap::<BookieId, u64>::new());
+        reports.retain(|broker, _| state.member(*broker).is_some_and(|m| m.session.is_some()));
+        for (bookie, bytes) in reports.values().flatten() {
+            let sum = sums.entry(*bookie).or_default();
+            *sum = sum.saturating_add(*bytes);
+        }
+        sums
     }
 
     /// The latest reports. Those of bookies that are gone are forgotten.

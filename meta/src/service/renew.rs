@@ -42,6 +42,9 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
             if let Some(capacity) = r.capacity.filter(|_| role == Some(MemberRole::Bookie)) {
                 node.duties.placement.heard(member, capacity);
             }
+            if role == Some(MemberRole::Broker) {
+                node.duties.placement.heard_open(member, &r.open);
+            }
             node.duties.time.heard_session(member, r.wall_ms, arrived);
             Outcome::TtlMs(u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX))
         }

@@ -15,6 +15,7 @@ pub(crate) fn to_proto(m: &Member, load: u64) -> v1::Member {
         node: m.node.clone(),
         state: state(m.state).to_owned(),
         live: m.session.is_some(),
+        stalled: m.stalled,
         free_bytes: m.free_bytes,
         load,
     }

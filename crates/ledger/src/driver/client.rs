@@ -1,6 +1,7 @@
 //! One per process: connections to bookies, health, and the factory of writers and readers.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -235,6 +236,19 @@ impl LedgerClient {
     #[must_use]
     pub fn overdue_bookies(&self) -> Vec<BookieId> {
         self.shared.stalls.lock().overdue()
+    }
+
+    /// The bytes of this process's open ledgers on each of their current bookies.
+    #[must_use]
+    pub fn open_bytes(&self) -> BTreeMap<BookieId, u64> {
+        let mut bytes = BTreeMap::new();
+        for writer in self.shared.writers() {
+            let core = &writer.inner.lock().core;
+            for (bookie, _) in core.unacknowledged().filter(|_| !core.is_stopped()) {
+                *bytes.entry(bookie).or_default() += core.length();
+            }
+        }
+        bytes
     }
 
     /// The bookies that do not finish the writes of this process, although their peers do.

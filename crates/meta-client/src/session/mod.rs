@@ -55,6 +55,8 @@ pub struct RenewalReport {
     pub disk: tidemill_types::disk::DiskCondition,
     /// Bookies: the size of the disks, and the rate of repairs.
     pub capacity: Option<crate::CapacityReport>,
+    /// Brokers: the bytes of their open ledgers on each bookie.
+    pub open_bytes: std::collections::BTreeMap<tidemill_types::BookieId, u64>,
 }
 
 /// Asked before every renewal; must answer at once.

@@ -123,6 +123,12 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
         read_only: report.read_only,
         disk: tidemill_proto::meta::DiskCondition::from(report.disk).into(),
         capacity: report.capacity,
+        open: (report.open_bytes.into_iter())
+            .map(|(bookie, bytes)| tidemill_proto::meta::OpenBytes {
+                bookie: bookie.0.as_bytes().to_vec(),
+                bytes,
+            })
+            .collect(),
     };
     let limit = client.config.give_up_after;
     let answer = match attempt.send(request, limit, |mut stub, r| async move { stub.renew(r).await }).await {

@@ -18,7 +18,11 @@ const STALLED_AFTER: Duration = Duration::from_mins(5);
 
 /// The drains that are running.
 #[derive(Debug, Default)]
-pub(super) struct Drains(BTreeMap<BookieId, Drain>);
+pub(super) struct Drains {
+    running: BTreeMap<BookieId, Drain>,
+    /// What the brokers' open ledgers store on each bookie. A drain closes and copies those too.
+    pub(super) open_bytes: BTreeMap<BookieId, u64>,
+}
 
 #[derive(Debug)]
 struct Drain {
@@ -39,12 +43,12 @@ struct Rate {
 
 impl Drains {
     pub(super) fn see(&mut self, table: &BookieTable, loads: &Loads, now: Duration) {
-        self.0.retain(|id, _| table.get(*id).is_some_and(|b| b.state == BookieState::Draining));
+        self.running.retain(|id, _| table.get(*id).is_some_and(|b| b.state == BookieState::Draining));
         for bookie in table.iter().filter(|b| b.state == BookieState::Draining) {
             let Some(load) = loads.get(bookie.id) else { continue };
             let (ledgers, bytes) = (load.ledgers, load.to_copy + load.offloaded);
             let new = Drain { started: now, progressed: now, ledgers, bytes, moved_bytes: 0 };
-            let drain = self.0.entry(bookie.id).or_insert(new);
+            let drain = self.running.entry(bookie.id).or_insert(new);
             if ledgers < drain.ledgers {
                 drain.progressed = now;
             }
@@ -56,7 +60,7 @@ impl Drains {
     /// When the latest drain of one of the ledger's bookies started. `None` if there is none, or if a replica is unavailable, which
     /// leaves no time to wait for anything.
     pub(super) fn planned_since(&self, ledger: &LedgerRecord, table: &BookieTable) -> Option<Duration> {
-        if self.0.is_empty() {
+        if self.running.is_empty() {
             return None;
         }
         let members = members(ledger);
@@ -65,7 +69,7 @@ impl Drains {
                 b.live && matches!(b.state, BookieState::Rw | BookieState::Ro | BookieState::Draining)
             })
         };
-        let started = members.iter().filter_map(|id| self.0.get(id)).map(|drain| drain.started).max();
+        let started = members.iter().filter_map(|id| self.running.get(id)).map(|drain| drain.started).max();
         started.filter(|_| members.iter().all(is_available))
     }
 
@@ -97,16 +101,18 @@ impl Drains {
                 })
                 .or_else(|| zones.get(bookie.zone.as_str()).copied())
                 .unwrap_or_else(|| rate_to(bookie.id));
-            let drain = self.0.get(&bookie.id);
+            let drain = self.running.get(&bookie.id);
+            let remaining_bytes =
+                load.to_copy.saturating_add(self.open_bytes.get(&bookie.id).copied().unwrap_or(0));
             all.push(DrainStatus {
                 bookie: bookie.id.0.as_bytes().to_vec(),
                 name: member.name.clone(),
                 draining: drain.is_some(),
                 ledgers: load.ledgers,
-                remaining_bytes: load.to_copy,
+                remaining_bytes,
                 offloaded_bytes: load.offloaded,
                 moved_bytes: drain.map_or(0, |drain| drain.moved_bytes),
-                remaining_ms: rate.ms_for(load.to_copy).max(load.ledgers * MS_PER_LEDGER),
+                remaining_ms: rate.ms_for(remaining_bytes).max(load.ledgers * MS_PER_LEDGER),
                 bytes_per_second: rate.bytes,
                 measured: rate.is_measured,
                 stalled: drain.is_some_and(|drain| drain.is_stalled(load, rate, now)),

@@ -73,7 +73,7 @@ pub(super) struct Memory {
     away: Away,
     pub(super) moves: Moves,
     pub(super) balance: Balance,
-    drains: Drains,
+    pub(super) drains: Drains,
     /// What the bookies last reported.
     pub(super) capacities: BTreeMap<BookieId, CapacityReport>,
     /// Those of the current pass.

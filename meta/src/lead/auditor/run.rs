@@ -70,6 +70,7 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         }
         let (state, now) = (node.machine.state(), begin.elapsed());
         memory.capacities = node.duties.placement.capacities(&state);
+        memory.drains.open_bytes = node.duties.placement.open_bytes(&state);
         let looked = tidemill_runtime::work::blocking(move || {
             let pass = memory.pass(&state, now);
             (memory, pass, state.ledgers().count())

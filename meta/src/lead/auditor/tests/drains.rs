@@ -74,6 +74,9 @@ fn the_estimate_follows_the_receivers_and_becomes_the_progress() {
     }
     let assumed = status_of_first(&mut c, &mut m, 0);
     assert_eq!((assumed.draining, assumed.measured, assumed.remaining_ms), (false, false, 4_000));
+    m.drains.open_bytes.insert(id(1), 100 << 20);
+    assert_eq!(status_of_first(&mut c, &mut m, 0).remaining_ms, 5_000);
+    m.drains.open_bytes.clear();
 
     let report = |limit| CapacityReport {
         total_bytes: 1 << 30,
