@@ -3,14 +3,17 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::ErrorKind,
+    io::{ErrorKind, Write},
     net::{Ipv4Addr, SocketAddr},
     path::Path,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
-use tidemill_e2e::{Options, get, security::SecureCluster};
+use tidemill_e2e::{
+    Options,
+    security::{SecureCluster, https_get},
+};
 
 use crate::health::Cli;
 
@@ -18,6 +21,8 @@ const DURATION: Duration = Duration::from_mins(30);
 /// Bounded buffers fill during this time. The last is the quorum's history of 16,384 changes.
 const WARM_UP: Duration = Duration::from_mins(12);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Rounds start no faster than this, so that the load is the same on every machine that keeps up.
+const ROUND: Duration = Duration::from_secs(4);
 const MEMBERS: [&str; 4] = ["meta-0", "bookie-0", "broker-0", "broker-1"];
 /// Everything that takes minutes or days by default takes seconds. The frequent ticks fill the quorum's history.
 const SETTINGS: [&str; 15] = [
@@ -101,7 +106,7 @@ fn sample(secure: &SecureCluster, bucket: &Path, series: &mut Series) -> Result<
         note(format!("KiB of memory of {member}"), kib, (kib / 20).max(2_048));
         note(format!("open files of {member}"), fs::read_dir(format!("{process}/fd"))?.count() as u64, 8);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, cluster.port(&format!("{member}-http"))?));
-        let (code, page) = get(address, "/metrics")?;
+        let (code, page) = https_get(address, &secure.ca_file(), "/metrics")?;
         ensure!(code == 200, "the metrics of {member} return {code}");
         note(
             format!("metric series of {member}"),
@@ -141,6 +146,8 @@ fn half_an_hour_of_short_lived_names_leaves_nothing_behind() -> Result<()> {
     secure.ok("topic create expiring")?;
     secure.ok("topic create kept --retention unlimited --config offload.enabled=false")?;
 
+    // A measure that cannot be taken fails the test now, and not after the warm-up.
+    sample(secure, bucket.path(), &mut Series::new())?;
     let (began, mut series) = (Instant::now(), Series::new());
     std::thread::scope(|scope| -> Result<()> {
         let client = scope.spawn(move || -> Result<u32> {
@@ -148,6 +155,7 @@ fn half_an_hour_of_short_lived_names_leaves_nothing_behind() -> Result<()> {
             while began.elapsed() < DURATION {
                 round(secure, &format!("n{rounds}")).with_context(|| secure.logs())?;
                 rounds += 1;
+                std::thread::sleep((ROUND * rounds).saturating_sub(began.elapsed()));
             }
             Ok(rounds)
         });
@@ -162,6 +170,10 @@ fn half_an_hour_of_short_lived_names_leaves_nothing_behind() -> Result<()> {
         Ok(())
     })?;
 
+    for (name, (samples, _)) in &series {
+        let each_minute: Vec<&u64> = samples.iter().step_by(6).collect();
+        writeln!(std::io::stdout(), "{name}: {each_minute:?}")?;
+    }
     series.retain(|_, (samples, noise)| keeps_growing(samples, *noise));
     ensure!(series.is_empty(), "these keep growing: {series:?}");
     Ok(())
