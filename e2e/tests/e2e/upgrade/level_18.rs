@@ -1,5 +1,5 @@
 //! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, checked changes of topics,
-//! previous credentials, packed blocks in segments and in the bucket, and what a restore leaves.
+//! previous credentials, packed blocks in segments and in the bucket, merged ledgers, and what a restore leaves.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
@@ -30,6 +30,8 @@ const FIXTURE: Fixture =
     Fixture::new(18, &["in-snapshot-declared", "in-snapshot-rotated", "queue.deletion.protection"]);
 /// The batches of each packed topic.
 const BATCHES: u16 = 300;
+/// Enough ledgers for a merge, with one record each.
+const SMALL_LEDGERS: usize = 66;
 
 #[test]
 fn data_of_feature_level_18_opens_whole() -> Result<()> {
@@ -56,6 +58,9 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
         set.run("queue alter @jobs --deletion-protection=false")?;
         set.run("topic delete @jobs --yes")?;
         check_rotation(&set)?;
+        let offsets = set.run("consume @merged --until-end -o %o")?;
+        assert!(offsets.lines().eq((0..SMALL_LEDGERS).map(|n| n.to_string())), "{offsets}");
+        assert!(merged_ledgers(&set)?.len() < SMALL_LEDGERS / 2);
         let mut kafka = Kafka::login(&secure, "admin", &secure.admin)?;
         packed_logs(&set, BATCHES)?.iter().try_for_each(|log| log.check(&mut kafka))?;
     }
@@ -100,8 +105,22 @@ fn record_blocks(set: &Set<'_>) -> Result<()> {
     move_to_bucket(set.secure, &logs[1].topic)
 }
 
+fn merged_ledgers(set: &Set<'_>) -> Result<Vec<Value>> {
+    Ok(serde_json::from_value(set.json("admin ledger list --topic @merged")?)?)
+}
+
+fn record_merge(set: &Set<'_>) -> Result<()> {
+    set.run("topic create @merged --retention unlimited --config offload.enabled=false")?;
+    for _ in 0..SMALL_LEDGERS {
+        set.write("produce @merged", 1)?;
+        wait_until("the idle close", || Ok(merged_ledgers(set)?.iter().all(|l| l["state"] == "closed")))?;
+    }
+    wait_until("the merge", || Ok(merged_ledgers(set)?.len() < SMALL_LEDGERS / 2))
+}
+
 fn record(set: &Set<'_>) -> Result<()> {
     record_blocks(set)?;
+    record_merge(set)?;
     set.create_topic("@kept")?;
     set.write("produce @kept", 3)?;
     set.run("topic truncate @kept --partition 0 --before 2 --yes")?;
@@ -130,7 +149,9 @@ fn record(set: &Set<'_>) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-18.tar.gz, which must not change once the level is released"]
 fn record_feature_level_18() -> Result<()> {
-    let mut recording = Recording::start(FIXTURE, options())?;
+    let mut closing = options();
+    closing.set.push("broker.idle-close-ms=300".to_owned());
+    let mut recording = Recording::start(FIXTURE, closing)?;
     recording.secure.cluster.stop()?;
     fs::create_dir(recording.secure.cluster.data().join(BUCKET))?;
     add_bucket(&mut recording.secure);
