@@ -29,7 +29,9 @@ fn saved_states(bucket: &Path) -> Result<BTreeSet<String>> {
 fn an_idle_cluster_reports_a_newer_recovery_point_without_uploading_it() -> Result<()> {
     let bucket = tempfile::tempdir()?;
     let offload = format!("--offload={}", bucket.path().display());
-    let cluster = start(2, &["broker.offload-catalog-ms=500ms", "meta.tick-ms=200"], &[&offload])?;
+    // New records would otherwise postpone the next recovery point for an hour.
+    let set = ["broker.offload-catalog-ms=500ms", "broker.offload-max-wait-ms=1s", "meta.tick-ms=200"];
+    let cluster = start(2, &set, &[&offload])?;
     cluster.ok("topic create orders")?;
     cluster.produce("orders", "a\nb\n")?;
     for line in ["consume orders --group readers --until-end", "queue create jobs", "queue send jobs a"] {

@@ -120,12 +120,13 @@ fn sample(secure: &SecureCluster, bucket: &Path, series: &mut Series) -> Result<
     Ok(())
 }
 
-/// Whether the means of the three thirds rise by more than `noise`, and in both steps. A single step is a buffer that has grown.
+/// Whether the means of the three thirds rise by more than half of `noise` in both steps. A single step is a buffer that has grown,
+/// and the allocator's fragmentation adds up to 0.1 MiB a minute to a process whose heap does not grow.
 fn keeps_growing(samples: &[u64], noise: u64) -> bool {
     let third = samples.len() / 3;
     let mean = |n: usize| samples[n * third..(n + 1) * third].iter().sum::<u64>() / third as u64;
     let (early, late) = (mean(1).saturating_sub(mean(0)), mean(2).saturating_sub(mean(1)));
-    early + late > noise && early.min(late) > noise / 4
+    early.min(late) > noise / 2
 }
 
 #[test]
