@@ -8,16 +8,12 @@ use std::path::Path;
 use serde_json::Value;
 use tidemill_crd::generate::definitions;
 
-/// Largest file, bytes: kubectl's client-side apply stores a copy in an annotation of at most 256 KiB.
-const MAX_FILE: usize = 200 << 10;
-
 #[test]
 fn files_are_up_to_date() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     for (path, text) in files::all().unwrap() {
         let have = std::fs::read_to_string(top.join(&path)).unwrap_or_default();
         assert!(have == text, "{path} differs: run cargo run -p tidemill-crd --example generate");
-        assert!(text.len() < MAX_FILE, "{path}: {} bytes", text.len());
         assert!(!text.contains("{{"), "{path}: Helm would take this for a template");
     }
 }
@@ -28,6 +24,7 @@ fn files_read_back_as_their_definitions_and_fit_kubectls_annotation() {
     for d in definitions().unwrap() {
         let text = std::fs::read_to_string(top.join("crds").join(d.file)).unwrap();
         assert!(serde_saphyr::from_str::<Value>(&text).unwrap() == d.object, "{}", d.file);
+        // kubectl's client-side apply stores a copy in an annotation of at most 256 KiB.
         // The annotation has every anchor expanded, and escapes these characters with five more bytes.
         let json = d.object.to_string();
         let bytes = json.len() + 5 * json.matches(['&', '<', '>']).count();
