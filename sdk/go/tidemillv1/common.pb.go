@@ -866,6 +866,142 @@ func (x *AppliedPolicies) GetSettings() map[string]string {
 	return nil
 }
 
+// The progress of a bookie's drain, or the estimate for a drain that has not started, at the auditor's last run.
+type DrainStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bookie's UUID.
+	Bookie string `protobuf:"bytes,1,opt,name=bookie,proto3" json:"bookie,omitempty"`
+	// The bookie's name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Whether the bookie is draining. If not, the other fields describe a drain that would start now.
+	Draining bool `protobuf:"varint,3,opt,name=draining,proto3" json:"draining,omitempty"`
+	// Number of ledgers that have a replica on the bookie.
+	Ledgers uint64 `protobuf:"varint,4,opt,name=ledgers,proto3" json:"ledgers,omitempty"`
+	// Payload bytes that have to be copied, including those of open ledgers.
+	RemainingBytes uint64 `protobuf:"varint,5,opt,name=remaining_bytes,json=remainingBytes,proto3" json:"remaining_bytes,omitempty"`
+	// Payload bytes of the ledgers that need no copy, because the bucket has them.
+	OffloadedBytes uint64 `protobuf:"varint,6,opt,name=offloaded_bytes,json=offloadedBytes,proto3" json:"offloaded_bytes,omitempty"`
+	// Payload bytes that have left the bookie during this drain. A new leader of the quorum counts from 0 again.
+	MovedBytes uint64 `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
+	// Estimated time until the bookie is empty.
+	RemainingMs uint64 `protobuf:"varint,8,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
+	// The copy rate that the estimate uses.
+	BytesPerSecond uint64 `protobuf:"varint,9,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	// Whether that rate was measured, in this drain or in an earlier repair. If not, it is assumed or is a configured limit.
+	Measured bool `protobuf:"varint,10,opt,name=measured,proto3" json:"measured,omitempty"`
+	// The drain has made no progress for five minutes, so the estimate does not hold.
+	Stalled       bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainStatus) Reset() {
+	*x = DrainStatus{}
+	mi := &file_tidemill_v1_common_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainStatus) ProtoMessage() {}
+
+func (x *DrainStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_common_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainStatus.ProtoReflect.Descriptor instead.
+func (*DrainStatus) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DrainStatus) GetBookie() string {
+	if x != nil {
+		return x.Bookie
+	}
+	return ""
+}
+
+func (x *DrainStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DrainStatus) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *DrainStatus) GetLedgers() uint64 {
+	if x != nil {
+		return x.Ledgers
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetRemainingBytes() uint64 {
+	if x != nil {
+		return x.RemainingBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetOffloadedBytes() uint64 {
+	if x != nil {
+		return x.OffloadedBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetMovedBytes() uint64 {
+	if x != nil {
+		return x.MovedBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetRemainingMs() uint64 {
+	if x != nil {
+		return x.RemainingMs
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetMeasured() bool {
+	if x != nil {
+		return x.Measured
+	}
+	return false
+}
+
+func (x *DrainStatus) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
 var File_tidemill_v1_common_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_common_proto_rawDesc = "" +
@@ -932,7 +1068,21 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*|\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\x02\n" +
+	"\vDrainStatus\x12\x16\n" +
+	"\x06bookie\x18\x01 \x01(\tR\x06bookie\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
+	"\aledgers\x18\x04 \x01(\x04R\aledgers\x12'\n" +
+	"\x0fremaining_bytes\x18\x05 \x01(\x04R\x0eremainingBytes\x12'\n" +
+	"\x0foffloaded_bytes\x18\x06 \x01(\x04R\x0eoffloadedBytes\x12\x1f\n" +
+	"\vmoved_bytes\x18\a \x01(\x04R\n" +
+	"movedBytes\x12!\n" +
+	"\fremaining_ms\x18\b \x01(\x04R\vremainingMs\x12(\n" +
+	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1a\n" +
+	"\bmeasured\x18\n" +
+	" \x01(\bR\bmeasured\x12\x18\n" +
+	"\astalled\x18\v \x01(\bR\astalled*|\n" +
 	"\vCompression\x12\x14\n" +
 	"\x10COMPRESSION_NONE\x10\x00\x12\x14\n" +
 	"\x10COMPRESSION_GZIP\x10\x01\x12\x16\n" +
@@ -961,7 +1111,7 @@ func file_tidemill_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_tidemill_v1_common_proto_goTypes = []any{
 	(Compression)(0),            // 0: tidemill.v1.Compression
 	(Isolation)(0),              // 1: tidemill.v1.Isolation
@@ -975,14 +1125,15 @@ var file_tidemill_v1_common_proto_goTypes = []any{
 	(*TransactionSequence)(nil), // 9: tidemill.v1.TransactionSequence
 	(*Owner)(nil),               // 10: tidemill.v1.Owner
 	(*AppliedPolicies)(nil),     // 11: tidemill.v1.AppliedPolicies
-	nil,                         // 12: tidemill.v1.AppliedPolicies.DefinitionEntry
-	nil,                         // 13: tidemill.v1.AppliedPolicies.SettingsEntry
+	(*DrainStatus)(nil),         // 12: tidemill.v1.DrainStatus
+	nil,                         // 13: tidemill.v1.AppliedPolicies.DefinitionEntry
+	nil,                         // 14: tidemill.v1.AppliedPolicies.SettingsEntry
 }
 var file_tidemill_v1_common_proto_depIdxs = []int32{
 	4,  // 0: tidemill.v1.Record.headers:type_name -> tidemill.v1.Header
 	9,  // 1: tidemill.v1.Transaction.sequences:type_name -> tidemill.v1.TransactionSequence
-	12, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
-	13, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
+	13, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
+	14, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
 	4,  // [4:4] is the sub-list for method output_type
 	4,  // [4:4] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
@@ -1003,7 +1154,7 @@ func file_tidemill_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_common_proto_rawDesc), len(file_tidemill_v1_common_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
