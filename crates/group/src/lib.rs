@@ -24,6 +24,7 @@ mod error;
 pub mod log;
 mod model;
 mod ops;
+mod report;
 mod requests;
 mod settle;
 mod shared_map;
@@ -36,6 +37,7 @@ pub use model::{
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use ops::{Enrolment, NO_TOPICS, NotCopied, Poll, PollAction, StreamId};
+pub use report::{HandlerFailures, HandlerReport, PartitionReport};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };

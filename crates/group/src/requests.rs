@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_types::{Claim, GroupName, PartitionId, TopicName};
 
-use crate::{Committed, MemberId, Subscription};
+use crate::{Committed, HandlerReport, MemberId, Subscription};
 
 /// A join.
 #[derive(Clone, Debug)]
@@ -44,6 +44,8 @@ pub struct Heartbeat {
     pub owned: Option<BTreeSet<PartitionId>>,
     /// A changed subscription.
     pub subscription: Option<Subscription>,
+    /// The state of the member's handler, which replaces its previous report; `None`: unchanged.
+    pub report: Option<HandlerReport>,
 }
 
 /// A farewell.

@@ -157,6 +157,7 @@ impl World {
                     revision,
                     owned: Some(owned),
                     subscription: None,
+                    report: None,
                 };
                 let ok = self.coordinator.heartbeat(beat, NOW).answer.is_ok();
                 self.streams[m].lost &= !ok;

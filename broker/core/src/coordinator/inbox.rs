@@ -286,6 +286,7 @@ mod tests {
             revision: 0,
             owned: None,
             subscription: None,
+            report: None,
         };
         tx.try_send(Operation::Apply(Box::new(move |c: &mut Coordinator, now| {
             assert!(c.heartbeat(beat, now).answer.is_ok());

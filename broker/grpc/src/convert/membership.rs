@@ -57,6 +57,7 @@ pub(crate) fn heartbeat(
         revision: r.revision,
         owned: r.owned.map(|o| owned(broker, ctx, &o.partitions)).transpose()?,
         subscription: r.subscription.map(subscription).transpose()?,
+        report: None,
     })
 }
 

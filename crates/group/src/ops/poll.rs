@@ -96,6 +96,7 @@ impl Coordinator {
                         revision: m.revision,
                         owned: owned.clone(),
                         subscription,
+                        report: None,
                     },
                     now,
                 )

@@ -114,6 +114,7 @@ impl World {
             revision: a.revision,
             owned,
             subscription: None,
+            report: None,
         };
         let outcome = self.c.heartbeat(beat, self.now);
         self.took(outcome)

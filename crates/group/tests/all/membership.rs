@@ -145,6 +145,7 @@ fn topics_that_come_grow_and_go() {
         revision: 0,
         owned: None,
         subscription: Some(Subscription { topics: [name("other")].into(), pattern: None }),
+        report: None,
     };
     let outcome = w.c.heartbeat(beat, w.now);
     w.took(outcome).unwrap();

@@ -102,6 +102,7 @@ impl Run {
                     revision: a.revision,
                     owned: (n[2] % 8 != 0).then_some(owned),
                     subscription: (n[3] % 16 == 0).then(subscription),
+                    report: None,
                 };
                 let outcome = self.w.c.heartbeat(beat, self.w.now);
                 let r = self.w.took(outcome);

@@ -132,6 +132,7 @@ impl Member {
             revision: held.revision,
             owned: (held.generation == membership.generation).then(|| held.partitions.clone()),
             subscription: None,
+            report: None,
         })
     }
 
