@@ -396,7 +396,9 @@ type ClusterStatusResponse struct {
 	// The auditor's status. Absent if the quorum's leader did not respond.
 	Repair *RepairStatus `protobuf:"bytes,10,opt,name=repair,proto3" json:"repair,omitempty"`
 	// The state of the bucket. Absent if the cluster has none.
-	Offload       *OffloadStatus `protobuf:"bytes,11,opt,name=offload,proto3" json:"offload,omitempty"`
+	Offload *OffloadStatus `protobuf:"bytes,11,opt,name=offload,proto3" json:"offload,omitempty"`
+	// One for each bookie that is neither lost nor retired. Empty if the quorum's leader did not respond.
+	Drains        []*DrainStatus `protobuf:"bytes,12,rep,name=drains,proto3" json:"drains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +510,149 @@ func (x *ClusterStatusResponse) GetOffload() *OffloadStatus {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetDrains() []*DrainStatus {
+	if x != nil {
+		return x.Drains
+	}
+	return nil
+}
+
+// The progress of a bookie's drain, or the estimate for a drain that has not started, at the auditor's last run.
+type DrainStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bookie's UUID.
+	Bookie string `protobuf:"bytes,1,opt,name=bookie,proto3" json:"bookie,omitempty"`
+	// The bookie's name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Whether the bookie is draining. If not, the other fields describe a drain that would start now.
+	Draining bool `protobuf:"varint,3,opt,name=draining,proto3" json:"draining,omitempty"`
+	// Number of ledgers that have a replica on the bookie.
+	Ledgers uint64 `protobuf:"varint,4,opt,name=ledgers,proto3" json:"ledgers,omitempty"`
+	// Payload bytes of the closed ledgers that have to be copied.
+	RemainingBytes uint64 `protobuf:"varint,5,opt,name=remaining_bytes,json=remainingBytes,proto3" json:"remaining_bytes,omitempty"`
+	// Payload bytes of the ledgers that need no copy, because the bucket has them.
+	OffloadedBytes uint64 `protobuf:"varint,6,opt,name=offloaded_bytes,json=offloadedBytes,proto3" json:"offloaded_bytes,omitempty"`
+	// Payload bytes that have left the bookie during this drain. A new leader of the quorum counts from 0 again.
+	MovedBytes uint64 `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
+	// Estimated time until the bookie is empty.
+	RemainingMs uint64 `protobuf:"varint,8,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
+	// The copy rate that the estimate uses.
+	BytesPerSecond uint64 `protobuf:"varint,9,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	// Whether that rate was measured, in this drain or in an earlier repair. If not, it is assumed or is a configured limit.
+	Measured bool `protobuf:"varint,10,opt,name=measured,proto3" json:"measured,omitempty"`
+	// The drain has made no progress for five minutes, so the estimate does not hold.
+	Stalled       bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainStatus) Reset() {
+	*x = DrainStatus{}
+	mi := &file_tidemill_v1_admin_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainStatus) ProtoMessage() {}
+
+func (x *DrainStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_admin_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainStatus.ProtoReflect.Descriptor instead.
+func (*DrainStatus) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DrainStatus) GetBookie() string {
+	if x != nil {
+		return x.Bookie
+	}
+	return ""
+}
+
+func (x *DrainStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DrainStatus) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *DrainStatus) GetLedgers() uint64 {
+	if x != nil {
+		return x.Ledgers
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetRemainingBytes() uint64 {
+	if x != nil {
+		return x.RemainingBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetOffloadedBytes() uint64 {
+	if x != nil {
+		return x.OffloadedBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetMovedBytes() uint64 {
+	if x != nil {
+		return x.MovedBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetRemainingMs() uint64 {
+	if x != nil {
+		return x.RemainingMs
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetMeasured() bool {
+	if x != nil {
+		return x.Measured
+	}
+	return false
+}
+
+func (x *DrainStatus) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
 type DescribeHealthRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -516,7 +661,7 @@ type DescribeHealthRequest struct {
 
 func (x *DescribeHealthRequest) Reset() {
 	*x = DescribeHealthRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[8]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +673,7 @@ func (x *DescribeHealthRequest) String() string {
 func (*DescribeHealthRequest) ProtoMessage() {}
 
 func (x *DescribeHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[8]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +686,7 @@ func (x *DescribeHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHealthRequest.ProtoReflect.Descriptor instead.
 func (*DescribeHealthRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 type DescribeHealthResponse struct {
@@ -557,7 +702,7 @@ type DescribeHealthResponse struct {
 
 func (x *DescribeHealthResponse) Reset() {
 	*x = DescribeHealthResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[9]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +714,7 @@ func (x *DescribeHealthResponse) String() string {
 func (*DescribeHealthResponse) ProtoMessage() {}
 
 func (x *DescribeHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[9]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +727,7 @@ func (x *DescribeHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHealthResponse.ProtoReflect.Descriptor instead.
 func (*DescribeHealthResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DescribeHealthResponse) GetProblems() []*HealthProblem {
@@ -614,7 +759,7 @@ type HealthProblem struct {
 
 func (x *HealthProblem) Reset() {
 	*x = HealthProblem{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[10]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -626,7 +771,7 @@ func (x *HealthProblem) String() string {
 func (*HealthProblem) ProtoMessage() {}
 
 func (x *HealthProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[10]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -639,7 +784,7 @@ func (x *HealthProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthProblem.ProtoReflect.Descriptor instead.
 func (*HealthProblem) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HealthProblem) GetReason() string {
@@ -671,7 +816,7 @@ type ForgetBucketRequest struct {
 
 func (x *ForgetBucketRequest) Reset() {
 	*x = ForgetBucketRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[11]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +828,7 @@ func (x *ForgetBucketRequest) String() string {
 func (*ForgetBucketRequest) ProtoMessage() {}
 
 func (x *ForgetBucketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[11]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +841,7 @@ func (x *ForgetBucketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBucketRequest.ProtoReflect.Descriptor instead.
 func (*ForgetBucketRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 type ForgetBucketResponse struct {
@@ -707,7 +852,7 @@ type ForgetBucketResponse struct {
 
 func (x *ForgetBucketResponse) Reset() {
 	*x = ForgetBucketResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[12]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +864,7 @@ func (x *ForgetBucketResponse) String() string {
 func (*ForgetBucketResponse) ProtoMessage() {}
 
 func (x *ForgetBucketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[12]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +877,7 @@ func (x *ForgetBucketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBucketResponse.ProtoReflect.Descriptor instead.
 func (*ForgetBucketResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 // The state of re-replication at the auditor's last run.
@@ -760,7 +905,7 @@ type RepairStatus struct {
 
 func (x *RepairStatus) Reset() {
 	*x = RepairStatus{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +917,7 @@ func (x *RepairStatus) String() string {
 func (*RepairStatus) ProtoMessage() {}
 
 func (x *RepairStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +930,7 @@ func (x *RepairStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairStatus.ProtoReflect.Descriptor instead.
 func (*RepairStatus) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RepairStatus) GetLedgers() uint64 {
@@ -872,7 +1017,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1029,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1042,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Member) GetId() string {
@@ -991,7 +1136,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1148,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1161,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QuorumMember) GetAddress() string {
@@ -1079,7 +1224,7 @@ type ListLedgersRequest struct {
 
 func (x *ListLedgersRequest) Reset() {
 	*x = ListLedgersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1236,7 @@ func (x *ListLedgersRequest) String() string {
 func (*ListLedgersRequest) ProtoMessage() {}
 
 func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1249,7 @@ func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersRequest.ProtoReflect.Descriptor instead.
 func (*ListLedgersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLedgersRequest) GetTopic() string {
@@ -1152,7 +1297,7 @@ type ListLedgersResponse struct {
 
 func (x *ListLedgersResponse) Reset() {
 	*x = ListLedgersResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1309,7 @@ func (x *ListLedgersResponse) String() string {
 func (*ListLedgersResponse) ProtoMessage() {}
 
 func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1322,7 @@ func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersResponse.ProtoReflect.Descriptor instead.
 func (*ListLedgersResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListLedgersResponse) GetLedgers() []*Ledger {
@@ -1227,7 +1372,7 @@ type Ledger struct {
 
 func (x *Ledger) Reset() {
 	*x = Ledger{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1384,7 @@ func (x *Ledger) String() string {
 func (*Ledger) ProtoMessage() {}
 
 func (x *Ledger) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1397,7 @@ func (x *Ledger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
 func (*Ledger) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Ledger) GetId() uint64 {
@@ -1385,7 +1530,7 @@ type LedgerCopy struct {
 
 func (x *LedgerCopy) Reset() {
 	*x = LedgerCopy{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1542,7 @@ func (x *LedgerCopy) String() string {
 func (*LedgerCopy) ProtoMessage() {}
 
 func (x *LedgerCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1555,7 @@ func (x *LedgerCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerCopy.ProtoReflect.Descriptor instead.
 func (*LedgerCopy) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LedgerCopy) GetBookie() string {
@@ -1455,7 +1600,7 @@ type Repair struct {
 
 func (x *Repair) Reset() {
 	*x = Repair{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1612,7 @@ func (x *Repair) String() string {
 func (*Repair) ProtoMessage() {}
 
 func (x *Repair) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1625,7 @@ func (x *Repair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repair.ProtoReflect.Descriptor instead.
 func (*Repair) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Repair) GetTarget() string {
@@ -1520,7 +1665,7 @@ type LedgerFragment struct {
 
 func (x *LedgerFragment) Reset() {
 	*x = LedgerFragment{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1677,7 @@ func (x *LedgerFragment) String() string {
 func (*LedgerFragment) ProtoMessage() {}
 
 func (x *LedgerFragment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1690,7 @@ func (x *LedgerFragment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerFragment.ProtoReflect.Descriptor instead.
 func (*LedgerFragment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LedgerFragment) GetFirstEntry() int64 {
@@ -1588,7 +1733,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1745,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1758,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DescribePartitionRequest) GetTopic() string {
@@ -1652,7 +1797,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1809,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1822,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DescribePartitionResponse) GetPartition() *Partition {
@@ -1748,7 +1893,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1905,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1918,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Compaction) GetDirtyPermille() uint32 {
@@ -1823,7 +1968,7 @@ type DrainBookieRequest struct {
 
 func (x *DrainBookieRequest) Reset() {
 	*x = DrainBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1980,7 @@ func (x *DrainBookieRequest) String() string {
 func (*DrainBookieRequest) ProtoMessage() {}
 
 func (x *DrainBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1993,7 @@ func (x *DrainBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainBookieRequest.ProtoReflect.Descriptor instead.
 func (*DrainBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainBookieRequest) GetBookie() string {
@@ -1875,7 +2020,7 @@ type DrainBookieResponse struct {
 
 func (x *DrainBookieResponse) Reset() {
 	*x = DrainBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2032,7 @@ func (x *DrainBookieResponse) String() string {
 func (*DrainBookieResponse) ProtoMessage() {}
 
 func (x *DrainBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2045,7 @@ func (x *DrainBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainBookieResponse.ProtoReflect.Descriptor instead.
 func (*DrainBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainBookieResponse) GetBookie() *BookieNeeds {
@@ -1920,7 +2065,7 @@ type MarkBookieLostRequest struct {
 
 func (x *MarkBookieLostRequest) Reset() {
 	*x = MarkBookieLostRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2077,7 @@ func (x *MarkBookieLostRequest) String() string {
 func (*MarkBookieLostRequest) ProtoMessage() {}
 
 func (x *MarkBookieLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2090,7 @@ func (x *MarkBookieLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBookieLostRequest.ProtoReflect.Descriptor instead.
 func (*MarkBookieLostRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MarkBookieLostRequest) GetBookie() string {
@@ -1965,7 +2110,7 @@ type MarkBookieLostResponse struct {
 
 func (x *MarkBookieLostResponse) Reset() {
 	*x = MarkBookieLostResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2122,7 @@ func (x *MarkBookieLostResponse) String() string {
 func (*MarkBookieLostResponse) ProtoMessage() {}
 
 func (x *MarkBookieLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2135,7 @@ func (x *MarkBookieLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBookieLostResponse.ProtoReflect.Descriptor instead.
 func (*MarkBookieLostResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MarkBookieLostResponse) GetBookie() *BookieNeeds {
@@ -2010,7 +2155,7 @@ type RetireBookieRequest struct {
 
 func (x *RetireBookieRequest) Reset() {
 	*x = RetireBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2167,7 @@ func (x *RetireBookieRequest) String() string {
 func (*RetireBookieRequest) ProtoMessage() {}
 
 func (x *RetireBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2180,7 @@ func (x *RetireBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBookieRequest.ProtoReflect.Descriptor instead.
 func (*RetireBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetireBookieRequest) GetBookie() string {
@@ -2058,7 +2203,7 @@ type RetireBookieResponse struct {
 
 func (x *RetireBookieResponse) Reset() {
 	*x = RetireBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2215,7 @@ func (x *RetireBookieResponse) String() string {
 func (*RetireBookieResponse) ProtoMessage() {}
 
 func (x *RetireBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2228,7 @@ func (x *RetireBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBookieResponse.ProtoReflect.Descriptor instead.
 func (*RetireBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetireBookieResponse) GetRetired() bool {
@@ -2110,7 +2255,7 @@ type DescribeBookieRequest struct {
 
 func (x *DescribeBookieRequest) Reset() {
 	*x = DescribeBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2267,7 @@ func (x *DescribeBookieRequest) String() string {
 func (*DescribeBookieRequest) ProtoMessage() {}
 
 func (x *DescribeBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2280,7 @@ func (x *DescribeBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBookieRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DescribeBookieRequest) GetBookie() string {
@@ -2155,7 +2300,7 @@ type DescribeBookieResponse struct {
 
 func (x *DescribeBookieResponse) Reset() {
 	*x = DescribeBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2312,7 @@ func (x *DescribeBookieResponse) String() string {
 func (*DescribeBookieResponse) ProtoMessage() {}
 
 func (x *DescribeBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2325,7 @@ func (x *DescribeBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBookieResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DescribeBookieResponse) GetBookie() *BookieNeeds {
@@ -2202,14 +2347,16 @@ type BookieNeeds struct {
 	// The first 100 of those ledgers, in order of id.
 	Needs []*BookieNeed `protobuf:"bytes,4,rep,name=needs,proto3" json:"needs,omitempty"`
 	// Upper bound on the payload bytes of the closed ledgers that reference the bookie.
-	Bytes         uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The progress of its drain, or the estimate for one. Absent if it is lost or retired, or the quorum's leader did not respond.
+	Drain         *DrainStatus `protobuf:"bytes,6,opt,name=drain,proto3" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BookieNeeds) Reset() {
 	*x = BookieNeeds{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2368,7 @@ func (x *BookieNeeds) String() string {
 func (*BookieNeeds) ProtoMessage() {}
 
 func (x *BookieNeeds) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2381,7 @@ func (x *BookieNeeds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookieNeeds.ProtoReflect.Descriptor instead.
 func (*BookieNeeds) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BookieNeeds) GetMember() *Member {
@@ -2272,6 +2419,13 @@ func (x *BookieNeeds) GetBytes() uint64 {
 	return 0
 }
 
+func (x *BookieNeeds) GetDrain() *DrainStatus {
+	if x != nil {
+		return x.Drain
+	}
+	return nil
+}
+
 type BookieNeed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ledger's id.
@@ -2288,7 +2442,7 @@ type BookieNeed struct {
 
 func (x *BookieNeed) Reset() {
 	*x = BookieNeed{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2454,7 @@ func (x *BookieNeed) String() string {
 func (*BookieNeed) ProtoMessage() {}
 
 func (x *BookieNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2467,7 @@ func (x *BookieNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookieNeed.ProtoReflect.Descriptor instead.
 func (*BookieNeed) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BookieNeed) GetLedger() uint64 {
@@ -2358,7 +2512,7 @@ type ForceCloseLedgerRequest struct {
 
 func (x *ForceCloseLedgerRequest) Reset() {
 	*x = ForceCloseLedgerRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2524,7 @@ func (x *ForceCloseLedgerRequest) String() string {
 func (*ForceCloseLedgerRequest) ProtoMessage() {}
 
 func (x *ForceCloseLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2537,7 @@ func (x *ForceCloseLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceCloseLedgerRequest.ProtoReflect.Descriptor instead.
 func (*ForceCloseLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ForceCloseLedgerRequest) GetLedger() uint64 {
@@ -2419,7 +2573,7 @@ type ForceCloseLedgerResponse struct {
 
 func (x *ForceCloseLedgerResponse) Reset() {
 	*x = ForceCloseLedgerResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2585,7 @@ func (x *ForceCloseLedgerResponse) String() string {
 func (*ForceCloseLedgerResponse) ProtoMessage() {}
 
 func (x *ForceCloseLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2598,7 @@ func (x *ForceCloseLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceCloseLedgerResponse.ProtoReflect.Descriptor instead.
 func (*ForceCloseLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ForceCloseLedgerResponse) GetLedger() *Ledger {
@@ -2473,7 +2627,7 @@ type LostRecords struct {
 
 func (x *LostRecords) Reset() {
 	*x = LostRecords{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2639,7 @@ func (x *LostRecords) String() string {
 func (*LostRecords) ProtoMessage() {}
 
 func (x *LostRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2652,7 @@ func (x *LostRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRecords.ProtoReflect.Descriptor instead.
 func (*LostRecords) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LostRecords) GetFrom() int64 {
@@ -2529,7 +2683,7 @@ type DeleteRecordsRequest struct {
 
 func (x *DeleteRecordsRequest) Reset() {
 	*x = DeleteRecordsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2695,7 @@ func (x *DeleteRecordsRequest) String() string {
 func (*DeleteRecordsRequest) ProtoMessage() {}
 
 func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2708,7 @@ func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteRecordsRequest) GetTopic() string {
@@ -2590,7 +2744,7 @@ type DeleteRecordsResponse struct {
 
 func (x *DeleteRecordsResponse) Reset() {
 	*x = DeleteRecordsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2756,7 @@ func (x *DeleteRecordsResponse) String() string {
 func (*DeleteRecordsResponse) ProtoMessage() {}
 
 func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2769,7 @@ func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteRecordsResponse) GetLogStart() int64 {
@@ -2664,7 +2818,7 @@ type OffloadStatus struct {
 
 func (x *OffloadStatus) Reset() {
 	*x = OffloadStatus{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2830,7 @@ func (x *OffloadStatus) String() string {
 func (*OffloadStatus) ProtoMessage() {}
 
 func (x *OffloadStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2843,7 @@ func (x *OffloadStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffloadStatus.ProtoReflect.Descriptor instead.
 func (*OffloadStatus) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *OffloadStatus) GetUrl() string {
@@ -2777,7 +2931,7 @@ type DescribeOffloadRequest struct {
 
 func (x *DescribeOffloadRequest) Reset() {
 	*x = DescribeOffloadRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +2943,7 @@ func (x *DescribeOffloadRequest) String() string {
 func (*DescribeOffloadRequest) ProtoMessage() {}
 
 func (x *DescribeOffloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +2956,7 @@ func (x *DescribeOffloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeOffloadRequest.ProtoReflect.Descriptor instead.
 func (*DescribeOffloadRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 type DescribeOffloadResponse struct {
@@ -2815,7 +2969,7 @@ type DescribeOffloadResponse struct {
 
 func (x *DescribeOffloadResponse) Reset() {
 	*x = DescribeOffloadResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2981,7 @@ func (x *DescribeOffloadResponse) String() string {
 func (*DescribeOffloadResponse) ProtoMessage() {}
 
 func (x *DescribeOffloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2994,7 @@ func (x *DescribeOffloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeOffloadResponse.ProtoReflect.Descriptor instead.
 func (*DescribeOffloadResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DescribeOffloadResponse) GetStatus() *OffloadStatus {
@@ -2862,7 +3016,7 @@ type TiersRequest struct {
 
 func (x *TiersRequest) Reset() {
 	*x = TiersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2874,7 +3028,7 @@ func (x *TiersRequest) String() string {
 func (*TiersRequest) ProtoMessage() {}
 
 func (x *TiersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2887,7 +3041,7 @@ func (x *TiersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TiersRequest.ProtoReflect.Descriptor instead.
 func (*TiersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TiersRequest) GetTopic() string {
@@ -2931,7 +3085,7 @@ type PartitionTiers struct {
 
 func (x *PartitionTiers) Reset() {
 	*x = PartitionTiers{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3097,7 @@ func (x *PartitionTiers) String() string {
 func (*PartitionTiers) ProtoMessage() {}
 
 func (x *PartitionTiers) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3110,7 @@ func (x *PartitionTiers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionTiers.ProtoReflect.Descriptor instead.
 func (*PartitionTiers) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PartitionTiers) GetLogStart() int64 {
@@ -3030,7 +3184,7 @@ type WriteCatalogRequest struct {
 
 func (x *WriteCatalogRequest) Reset() {
 	*x = WriteCatalogRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3196,7 @@ func (x *WriteCatalogRequest) String() string {
 func (*WriteCatalogRequest) ProtoMessage() {}
 
 func (x *WriteCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3209,7 @@ func (x *WriteCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCatalogRequest.ProtoReflect.Descriptor instead.
 func (*WriteCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type WriteCatalogResponse struct {
@@ -3068,7 +3222,7 @@ type WriteCatalogResponse struct {
 
 func (x *WriteCatalogResponse) Reset() {
 	*x = WriteCatalogResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3234,7 @@ func (x *WriteCatalogResponse) String() string {
 func (*WriteCatalogResponse) ProtoMessage() {}
 
 func (x *WriteCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3247,7 @@ func (x *WriteCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCatalogResponse.ProtoReflect.Descriptor instead.
 func (*WriteCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WriteCatalogResponse) GetCatalogMs() int64 {
@@ -3114,7 +3268,7 @@ type RecoveryStep struct {
 
 func (x *RecoveryStep) Reset() {
 	*x = RecoveryStep{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3280,7 @@ func (x *RecoveryStep) String() string {
 func (*RecoveryStep) ProtoMessage() {}
 
 func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3293,7 @@ func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStep.ProtoReflect.Descriptor instead.
 func (*RecoveryStep) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecoveryStep) GetPayload() []byte {
@@ -3160,7 +3314,7 @@ type MirrorPayload struct {
 
 func (x *MirrorPayload) Reset() {
 	*x = MirrorPayload{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3326,7 @@ func (x *MirrorPayload) String() string {
 func (*MirrorPayload) ProtoMessage() {}
 
 func (x *MirrorPayload) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3339,7 @@ func (x *MirrorPayload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorPayload.ProtoReflect.Descriptor instead.
 func (*MirrorPayload) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *MirrorPayload) GetPayload() []byte {
@@ -3205,7 +3359,7 @@ type ExportOffsetsRequest struct {
 
 func (x *ExportOffsetsRequest) Reset() {
 	*x = ExportOffsetsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3371,7 @@ func (x *ExportOffsetsRequest) String() string {
 func (*ExportOffsetsRequest) ProtoMessage() {}
 
 func (x *ExportOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3384,7 @@ func (x *ExportOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ExportOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExportOffsetsRequest) GetPartition() uint32 {
@@ -3250,7 +3404,7 @@ type ExportOffsetsResponse struct {
 
 func (x *ExportOffsetsResponse) Reset() {
 	*x = ExportOffsetsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3416,7 @@ func (x *ExportOffsetsResponse) String() string {
 func (*ExportOffsetsResponse) ProtoMessage() {}
 
 func (x *ExportOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3429,7 @@ func (x *ExportOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ExportOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExportOffsetsResponse) GetGroups() []*ExportedGroup {
@@ -3297,7 +3451,7 @@ type ExportedGroup struct {
 
 func (x *ExportedGroup) Reset() {
 	*x = ExportedGroup{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3463,7 @@ func (x *ExportedGroup) String() string {
 func (*ExportedGroup) ProtoMessage() {}
 
 func (x *ExportedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3476,7 @@ func (x *ExportedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedGroup.ProtoReflect.Descriptor instead.
 func (*ExportedGroup) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExportedGroup) GetGroup() string {
@@ -3355,7 +3509,7 @@ type ExportedOffset struct {
 
 func (x *ExportedOffset) Reset() {
 	*x = ExportedOffset{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3521,7 @@ func (x *ExportedOffset) String() string {
 func (*ExportedOffset) ProtoMessage() {}
 
 func (x *ExportedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3534,7 @@ func (x *ExportedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedOffset.ProtoReflect.Descriptor instead.
 func (*ExportedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExportedOffset) GetTopicId() uint64 {
@@ -3430,7 +3584,7 @@ type ListQuery struct {
 
 func (x *ListQuery) Reset() {
 	*x = ListQuery{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +3596,7 @@ func (x *ListQuery) String() string {
 func (*ListQuery) ProtoMessage() {}
 
 func (x *ListQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3609,7 @@ func (x *ListQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuery.ProtoReflect.Descriptor instead.
 func (*ListQuery) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListQuery) GetSearch() string {
@@ -3508,7 +3662,7 @@ type ListSummary struct {
 
 func (x *ListSummary) Reset() {
 	*x = ListSummary{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3674,7 @@ func (x *ListSummary) String() string {
 func (*ListSummary) ProtoMessage() {}
 
 func (x *ListSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3687,7 @@ func (x *ListSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSummary.ProtoReflect.Descriptor instead.
 func (*ListSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListSummary) GetTotal() uint32 {
@@ -3570,7 +3724,7 @@ type MissingBroker struct {
 
 func (x *MissingBroker) Reset() {
 	*x = MissingBroker{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3736,7 @@ func (x *MissingBroker) String() string {
 func (*MissingBroker) ProtoMessage() {}
 
 func (x *MissingBroker) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3749,7 @@ func (x *MissingBroker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingBroker.ProtoReflect.Descriptor instead.
 func (*MissingBroker) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MissingBroker) GetName() string {
@@ -3623,7 +3777,7 @@ type ListTopicStatisticsRequest struct {
 
 func (x *ListTopicStatisticsRequest) Reset() {
 	*x = ListTopicStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3789,7 @@ func (x *ListTopicStatisticsRequest) String() string {
 func (*ListTopicStatisticsRequest) ProtoMessage() {}
 
 func (x *ListTopicStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3802,7 @@ func (x *ListTopicStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListTopicStatisticsRequest) GetQuery() *ListQuery {
@@ -3670,7 +3824,7 @@ type ListTopicStatisticsResponse struct {
 
 func (x *ListTopicStatisticsResponse) Reset() {
 	*x = ListTopicStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3836,7 @@ func (x *ListTopicStatisticsResponse) String() string {
 func (*ListTopicStatisticsResponse) ProtoMessage() {}
 
 func (x *ListTopicStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3849,7 @@ func (x *ListTopicStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListTopicStatisticsResponse) GetTopics() []*TopicStatistics {
@@ -3739,7 +3893,7 @@ type TopicStatistics struct {
 
 func (x *TopicStatistics) Reset() {
 	*x = TopicStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3905,7 @@ func (x *TopicStatistics) String() string {
 func (*TopicStatistics) ProtoMessage() {}
 
 func (x *TopicStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3918,7 @@ func (x *TopicStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicStatistics.ProtoReflect.Descriptor instead.
 func (*TopicStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TopicStatistics) GetName() string {
@@ -3842,7 +3996,7 @@ type ListGroupStatisticsRequest struct {
 
 func (x *ListGroupStatisticsRequest) Reset() {
 	*x = ListGroupStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +4008,7 @@ func (x *ListGroupStatisticsRequest) String() string {
 func (*ListGroupStatisticsRequest) ProtoMessage() {}
 
 func (x *ListGroupStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +4021,7 @@ func (x *ListGroupStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListGroupStatisticsRequest) GetQuery() *ListQuery {
@@ -3896,7 +4050,7 @@ type ListGroupStatisticsResponse struct {
 
 func (x *ListGroupStatisticsResponse) Reset() {
 	*x = ListGroupStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +4062,7 @@ func (x *ListGroupStatisticsResponse) String() string {
 func (*ListGroupStatisticsResponse) ProtoMessage() {}
 
 func (x *ListGroupStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4075,7 @@ func (x *ListGroupStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListGroupStatisticsResponse) GetGroups() []*GroupStatistics {
@@ -3957,7 +4111,7 @@ type GroupStatistics struct {
 
 func (x *GroupStatistics) Reset() {
 	*x = GroupStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4123,7 @@ func (x *GroupStatistics) String() string {
 func (*GroupStatistics) ProtoMessage() {}
 
 func (x *GroupStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4136,7 @@ func (x *GroupStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatistics.ProtoReflect.Descriptor instead.
 func (*GroupStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GroupStatistics) GetName() string {
@@ -4032,7 +4186,7 @@ type ListQueueStatisticsRequest struct {
 
 func (x *ListQueueStatisticsRequest) Reset() {
 	*x = ListQueueStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4198,7 @@ func (x *ListQueueStatisticsRequest) String() string {
 func (*ListQueueStatisticsRequest) ProtoMessage() {}
 
 func (x *ListQueueStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4211,7 @@ func (x *ListQueueStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListQueueStatisticsRequest) GetQuery() *ListQuery {
@@ -4086,7 +4240,7 @@ type ListQueueStatisticsResponse struct {
 
 func (x *ListQueueStatisticsResponse) Reset() {
 	*x = ListQueueStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4252,7 @@ func (x *ListQueueStatisticsResponse) String() string {
 func (*ListQueueStatisticsResponse) ProtoMessage() {}
 
 func (x *ListQueueStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4265,7 @@ func (x *ListQueueStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListQueueStatisticsResponse) GetQueues() []*QueueStatistics {
@@ -4162,7 +4316,7 @@ type QueueStatistics struct {
 
 func (x *QueueStatistics) Reset() {
 	*x = QueueStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4328,7 @@ func (x *QueueStatistics) String() string {
 func (*QueueStatistics) ProtoMessage() {}
 
 func (x *QueueStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4341,7 @@ func (x *QueueStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStatistics.ProtoReflect.Descriptor instead.
 func (*QueueStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueueStatistics) GetName() string {
@@ -4287,7 +4441,7 @@ type DeclaredName struct {
 
 func (x *DeclaredName) Reset() {
 	*x = DeclaredName{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4453,7 @@ func (x *DeclaredName) String() string {
 func (*DeclaredName) ProtoMessage() {}
 
 func (x *DeclaredName) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4466,7 @@ func (x *DeclaredName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclaredName.ProtoReflect.Descriptor instead.
 func (*DeclaredName) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeclaredName) GetName() string {
@@ -4339,7 +4493,7 @@ type ListConnectionsRequest struct {
 
 func (x *ListConnectionsRequest) Reset() {
 	*x = ListConnectionsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4505,7 @@ func (x *ListConnectionsRequest) String() string {
 func (*ListConnectionsRequest) ProtoMessage() {}
 
 func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4518,7 @@ func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListConnectionsRequest) GetQuery() *ListQuery {
@@ -4386,7 +4540,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4552,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4565,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListWorkersRequest) GetQuery() *ListQuery {
@@ -4440,7 +4594,7 @@ type ListConnectionsResponse struct {
 
 func (x *ListConnectionsResponse) Reset() {
 	*x = ListConnectionsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4606,7 @@ func (x *ListConnectionsResponse) String() string {
 func (*ListConnectionsResponse) ProtoMessage() {}
 
 func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4619,7 @@ func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListConnectionsResponse) GetConnections() []*ClientConnection {
@@ -4507,7 +4661,7 @@ type ClientConnection struct {
 
 func (x *ClientConnection) Reset() {
 	*x = ClientConnection{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4673,7 @@ func (x *ClientConnection) String() string {
 func (*ClientConnection) ProtoMessage() {}
 
 func (x *ClientConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4686,7 @@ func (x *ClientConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientConnection.ProtoReflect.Descriptor instead.
 func (*ClientConnection) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ClientConnection) GetBroker() string {
@@ -4601,7 +4755,7 @@ type DescribeTrafficRequest struct {
 
 func (x *DescribeTrafficRequest) Reset() {
 	*x = DescribeTrafficRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4767,7 @@ func (x *DescribeTrafficRequest) String() string {
 func (*DescribeTrafficRequest) ProtoMessage() {}
 
 func (x *DescribeTrafficRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4780,7 @@ func (x *DescribeTrafficRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTrafficRequest.ProtoReflect.Descriptor instead.
 func (*DescribeTrafficRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DescribeTrafficRequest) GetSpanMs() uint64 {
@@ -4652,7 +4806,7 @@ type DescribeTrafficResponse struct {
 
 func (x *DescribeTrafficResponse) Reset() {
 	*x = DescribeTrafficResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4664,7 +4818,7 @@ func (x *DescribeTrafficResponse) String() string {
 func (*DescribeTrafficResponse) ProtoMessage() {}
 
 func (x *DescribeTrafficResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4677,7 +4831,7 @@ func (x *DescribeTrafficResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTrafficResponse.ProtoReflect.Descriptor instead.
 func (*DescribeTrafficResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DescribeTrafficResponse) GetPoints() []*TrafficPoint {
@@ -4731,7 +4885,7 @@ type TrafficPoint struct {
 
 func (x *TrafficPoint) Reset() {
 	*x = TrafficPoint{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4743,7 +4897,7 @@ func (x *TrafficPoint) String() string {
 func (*TrafficPoint) ProtoMessage() {}
 
 func (x *TrafficPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4756,7 +4910,7 @@ func (x *TrafficPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficPoint.ProtoReflect.Descriptor instead.
 func (*TrafficPoint) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TrafficPoint) GetEndMs() int64 {
@@ -4819,7 +4973,7 @@ type StatisticsPayload struct {
 
 func (x *StatisticsPayload) Reset() {
 	*x = StatisticsPayload{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4831,7 +4985,7 @@ func (x *StatisticsPayload) String() string {
 func (*StatisticsPayload) ProtoMessage() {}
 
 func (x *StatisticsPayload) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4844,7 +4998,7 @@ func (x *StatisticsPayload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatisticsPayload.ProtoReflect.Descriptor instead.
 func (*StatisticsPayload) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{73}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StatisticsPayload) GetPayload() []byte {
@@ -4886,7 +5040,7 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\x12DeleteTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
 	"\x13DeleteTopicResponse\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xd9\x03\n" +
+	"\x14ClusterStatusRequest\"\x8b\x04\n" +
 	"\x15ClusterStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12-\n" +
 	"\amembers\x18\x02 \x03(\v2\x13.tidemill.v1.MemberR\amembers\x12\x16\n" +
@@ -4901,7 +5055,22 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\x06quorum\x18\t \x03(\v2\x19.tidemill.v1.QuorumMemberR\x06quorum\x121\n" +
 	"\x06repair\x18\n" +
 	" \x01(\v2\x19.tidemill.v1.RepairStatusR\x06repair\x124\n" +
-	"\aoffload\x18\v \x01(\v2\x1a.tidemill.v1.OffloadStatusR\aoffload\"\x17\n" +
+	"\aoffload\x18\v \x01(\v2\x1a.tidemill.v1.OffloadStatusR\aoffload\x120\n" +
+	"\x06drains\x18\f \x03(\v2\x18.tidemill.v1.DrainStatusR\x06drains\"\xe5\x02\n" +
+	"\vDrainStatus\x12\x16\n" +
+	"\x06bookie\x18\x01 \x01(\tR\x06bookie\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
+	"\aledgers\x18\x04 \x01(\x04R\aledgers\x12'\n" +
+	"\x0fremaining_bytes\x18\x05 \x01(\x04R\x0eremainingBytes\x12'\n" +
+	"\x0foffloaded_bytes\x18\x06 \x01(\x04R\x0eoffloadedBytes\x12\x1f\n" +
+	"\vmoved_bytes\x18\a \x01(\x04R\n" +
+	"movedBytes\x12!\n" +
+	"\fremaining_ms\x18\b \x01(\x04R\vremainingMs\x12(\n" +
+	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1a\n" +
+	"\bmeasured\x18\n" +
+	" \x01(\bR\bmeasured\x12\x18\n" +
+	"\astalled\x18\v \x01(\bR\astalled\"\x17\n" +
 	"\x15DescribeHealthRequest\"\x88\x01\n" +
 	"\x16DescribeHealthResponse\x126\n" +
 	"\bproblems\x18\x01 \x03(\v2\x1a.tidemill.v1.HealthProblemR\bproblems\x126\n" +
@@ -5034,13 +5203,14 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\x15DescribeBookieRequest\x12\x16\n" +
 	"\x06bookie\x18\x01 \x01(\tR\x06bookie\"J\n" +
 	"\x16DescribeBookieResponse\x120\n" +
-	"\x06bookie\x18\x01 \x01(\v2\x18.tidemill.v1.BookieNeedsR\x06bookie\"\xaf\x01\n" +
+	"\x06bookie\x18\x01 \x01(\v2\x18.tidemill.v1.BookieNeedsR\x06bookie\"\xdf\x01\n" +
 	"\vBookieNeeds\x12+\n" +
 	"\x06member\x18\x01 \x01(\v2\x13.tidemill.v1.MemberR\x06member\x12\x14\n" +
 	"\x05named\x18\x02 \x01(\x04R\x05named\x12\x18\n" +
 	"\aledgers\x18\x03 \x01(\x04R\aledgers\x12-\n" +
 	"\x05needs\x18\x04 \x03(\v2\x17.tidemill.v1.BookieNeedR\x05needs\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\"j\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12.\n" +
+	"\x05drain\x18\x06 \x01(\v2\x18.tidemill.v1.DrainStatusR\x05drain\"j\n" +
 	"\n" +
 	"BookieNeed\x12\x16\n" +
 	"\x06ledger\x18\x01 \x01(\x04R\x06ledger\x12\x14\n" +
@@ -5284,7 +5454,7 @@ func file_tidemill_v1_admin_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_admin_proto_rawDescData
 }
 
-var file_tidemill_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_tidemill_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_tidemill_v1_admin_proto_goTypes = []any{
 	(*CreateTopicRequest)(nil),          // 0: tidemill.v1.CreateTopicRequest
 	(*CreateTopicResponse)(nil),         // 1: tidemill.v1.CreateTopicResponse
@@ -5294,187 +5464,190 @@ var file_tidemill_v1_admin_proto_goTypes = []any{
 	(*DeleteTopicResponse)(nil),         // 5: tidemill.v1.DeleteTopicResponse
 	(*ClusterStatusRequest)(nil),        // 6: tidemill.v1.ClusterStatusRequest
 	(*ClusterStatusResponse)(nil),       // 7: tidemill.v1.ClusterStatusResponse
-	(*DescribeHealthRequest)(nil),       // 8: tidemill.v1.DescribeHealthRequest
-	(*DescribeHealthResponse)(nil),      // 9: tidemill.v1.DescribeHealthResponse
-	(*HealthProblem)(nil),               // 10: tidemill.v1.HealthProblem
-	(*ForgetBucketRequest)(nil),         // 11: tidemill.v1.ForgetBucketRequest
-	(*ForgetBucketResponse)(nil),        // 12: tidemill.v1.ForgetBucketResponse
-	(*RepairStatus)(nil),                // 13: tidemill.v1.RepairStatus
-	(*Member)(nil),                      // 14: tidemill.v1.Member
-	(*QuorumMember)(nil),                // 15: tidemill.v1.QuorumMember
-	(*ListLedgersRequest)(nil),          // 16: tidemill.v1.ListLedgersRequest
-	(*ListLedgersResponse)(nil),         // 17: tidemill.v1.ListLedgersResponse
-	(*Ledger)(nil),                      // 18: tidemill.v1.Ledger
-	(*LedgerCopy)(nil),                  // 19: tidemill.v1.LedgerCopy
-	(*Repair)(nil),                      // 20: tidemill.v1.Repair
-	(*LedgerFragment)(nil),              // 21: tidemill.v1.LedgerFragment
-	(*DescribePartitionRequest)(nil),    // 22: tidemill.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),   // 23: tidemill.v1.DescribePartitionResponse
-	(*Compaction)(nil),                  // 24: tidemill.v1.Compaction
-	(*DrainBookieRequest)(nil),          // 25: tidemill.v1.DrainBookieRequest
-	(*DrainBookieResponse)(nil),         // 26: tidemill.v1.DrainBookieResponse
-	(*MarkBookieLostRequest)(nil),       // 27: tidemill.v1.MarkBookieLostRequest
-	(*MarkBookieLostResponse)(nil),      // 28: tidemill.v1.MarkBookieLostResponse
-	(*RetireBookieRequest)(nil),         // 29: tidemill.v1.RetireBookieRequest
-	(*RetireBookieResponse)(nil),        // 30: tidemill.v1.RetireBookieResponse
-	(*DescribeBookieRequest)(nil),       // 31: tidemill.v1.DescribeBookieRequest
-	(*DescribeBookieResponse)(nil),      // 32: tidemill.v1.DescribeBookieResponse
-	(*BookieNeeds)(nil),                 // 33: tidemill.v1.BookieNeeds
-	(*BookieNeed)(nil),                  // 34: tidemill.v1.BookieNeed
-	(*ForceCloseLedgerRequest)(nil),     // 35: tidemill.v1.ForceCloseLedgerRequest
-	(*ForceCloseLedgerResponse)(nil),    // 36: tidemill.v1.ForceCloseLedgerResponse
-	(*LostRecords)(nil),                 // 37: tidemill.v1.LostRecords
-	(*DeleteRecordsRequest)(nil),        // 38: tidemill.v1.DeleteRecordsRequest
-	(*DeleteRecordsResponse)(nil),       // 39: tidemill.v1.DeleteRecordsResponse
-	(*OffloadStatus)(nil),               // 40: tidemill.v1.OffloadStatus
-	(*DescribeOffloadRequest)(nil),      // 41: tidemill.v1.DescribeOffloadRequest
-	(*DescribeOffloadResponse)(nil),     // 42: tidemill.v1.DescribeOffloadResponse
-	(*TiersRequest)(nil),                // 43: tidemill.v1.TiersRequest
-	(*PartitionTiers)(nil),              // 44: tidemill.v1.PartitionTiers
-	(*WriteCatalogRequest)(nil),         // 45: tidemill.v1.WriteCatalogRequest
-	(*WriteCatalogResponse)(nil),        // 46: tidemill.v1.WriteCatalogResponse
-	(*RecoveryStep)(nil),                // 47: tidemill.v1.RecoveryStep
-	(*MirrorPayload)(nil),               // 48: tidemill.v1.MirrorPayload
-	(*ExportOffsetsRequest)(nil),        // 49: tidemill.v1.ExportOffsetsRequest
-	(*ExportOffsetsResponse)(nil),       // 50: tidemill.v1.ExportOffsetsResponse
-	(*ExportedGroup)(nil),               // 51: tidemill.v1.ExportedGroup
-	(*ExportedOffset)(nil),              // 52: tidemill.v1.ExportedOffset
-	(*ListQuery)(nil),                   // 53: tidemill.v1.ListQuery
-	(*ListSummary)(nil),                 // 54: tidemill.v1.ListSummary
-	(*MissingBroker)(nil),               // 55: tidemill.v1.MissingBroker
-	(*ListTopicStatisticsRequest)(nil),  // 56: tidemill.v1.ListTopicStatisticsRequest
-	(*ListTopicStatisticsResponse)(nil), // 57: tidemill.v1.ListTopicStatisticsResponse
-	(*TopicStatistics)(nil),             // 58: tidemill.v1.TopicStatistics
-	(*ListGroupStatisticsRequest)(nil),  // 59: tidemill.v1.ListGroupStatisticsRequest
-	(*ListGroupStatisticsResponse)(nil), // 60: tidemill.v1.ListGroupStatisticsResponse
-	(*GroupStatistics)(nil),             // 61: tidemill.v1.GroupStatistics
-	(*ListQueueStatisticsRequest)(nil),  // 62: tidemill.v1.ListQueueStatisticsRequest
-	(*ListQueueStatisticsResponse)(nil), // 63: tidemill.v1.ListQueueStatisticsResponse
-	(*QueueStatistics)(nil),             // 64: tidemill.v1.QueueStatistics
-	(*DeclaredName)(nil),                // 65: tidemill.v1.DeclaredName
-	(*ListConnectionsRequest)(nil),      // 66: tidemill.v1.ListConnectionsRequest
-	(*ListWorkersRequest)(nil),          // 67: tidemill.v1.ListWorkersRequest
-	(*ListConnectionsResponse)(nil),     // 68: tidemill.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),            // 69: tidemill.v1.ClientConnection
-	(*DescribeTrafficRequest)(nil),      // 70: tidemill.v1.DescribeTrafficRequest
-	(*DescribeTrafficResponse)(nil),     // 71: tidemill.v1.DescribeTrafficResponse
-	(*TrafficPoint)(nil),                // 72: tidemill.v1.TrafficPoint
-	(*StatisticsPayload)(nil),           // 73: tidemill.v1.StatisticsPayload
-	nil,                                 // 74: tidemill.v1.CreateTopicRequest.ConfigEntry
-	nil,                                 // 75: tidemill.v1.AlterTopicRequest.ConfigEntry
-	(IfExists)(0),                       // 76: tidemill.v1.IfExists
-	(*Topic)(nil),                       // 77: tidemill.v1.Topic
-	(*Partition)(nil),                   // 78: tidemill.v1.Partition
+	(*DrainStatus)(nil),                 // 8: tidemill.v1.DrainStatus
+	(*DescribeHealthRequest)(nil),       // 9: tidemill.v1.DescribeHealthRequest
+	(*DescribeHealthResponse)(nil),      // 10: tidemill.v1.DescribeHealthResponse
+	(*HealthProblem)(nil),               // 11: tidemill.v1.HealthProblem
+	(*ForgetBucketRequest)(nil),         // 12: tidemill.v1.ForgetBucketRequest
+	(*ForgetBucketResponse)(nil),        // 13: tidemill.v1.ForgetBucketResponse
+	(*RepairStatus)(nil),                // 14: tidemill.v1.RepairStatus
+	(*Member)(nil),                      // 15: tidemill.v1.Member
+	(*QuorumMember)(nil),                // 16: tidemill.v1.QuorumMember
+	(*ListLedgersRequest)(nil),          // 17: tidemill.v1.ListLedgersRequest
+	(*ListLedgersResponse)(nil),         // 18: tidemill.v1.ListLedgersResponse
+	(*Ledger)(nil),                      // 19: tidemill.v1.Ledger
+	(*LedgerCopy)(nil),                  // 20: tidemill.v1.LedgerCopy
+	(*Repair)(nil),                      // 21: tidemill.v1.Repair
+	(*LedgerFragment)(nil),              // 22: tidemill.v1.LedgerFragment
+	(*DescribePartitionRequest)(nil),    // 23: tidemill.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),   // 24: tidemill.v1.DescribePartitionResponse
+	(*Compaction)(nil),                  // 25: tidemill.v1.Compaction
+	(*DrainBookieRequest)(nil),          // 26: tidemill.v1.DrainBookieRequest
+	(*DrainBookieResponse)(nil),         // 27: tidemill.v1.DrainBookieResponse
+	(*MarkBookieLostRequest)(nil),       // 28: tidemill.v1.MarkBookieLostRequest
+	(*MarkBookieLostResponse)(nil),      // 29: tidemill.v1.MarkBookieLostResponse
+	(*RetireBookieRequest)(nil),         // 30: tidemill.v1.RetireBookieRequest
+	(*RetireBookieResponse)(nil),        // 31: tidemill.v1.RetireBookieResponse
+	(*DescribeBookieRequest)(nil),       // 32: tidemill.v1.DescribeBookieRequest
+	(*DescribeBookieResponse)(nil),      // 33: tidemill.v1.DescribeBookieResponse
+	(*BookieNeeds)(nil),                 // 34: tidemill.v1.BookieNeeds
+	(*BookieNeed)(nil),                  // 35: tidemill.v1.BookieNeed
+	(*ForceCloseLedgerRequest)(nil),     // 36: tidemill.v1.ForceCloseLedgerRequest
+	(*ForceCloseLedgerResponse)(nil),    // 37: tidemill.v1.ForceCloseLedgerResponse
+	(*LostRecords)(nil),                 // 38: tidemill.v1.LostRecords
+	(*DeleteRecordsRequest)(nil),        // 39: tidemill.v1.DeleteRecordsRequest
+	(*DeleteRecordsResponse)(nil),       // 40: tidemill.v1.DeleteRecordsResponse
+	(*OffloadStatus)(nil),               // 41: tidemill.v1.OffloadStatus
+	(*DescribeOffloadRequest)(nil),      // 42: tidemill.v1.DescribeOffloadRequest
+	(*DescribeOffloadResponse)(nil),     // 43: tidemill.v1.DescribeOffloadResponse
+	(*TiersRequest)(nil),                // 44: tidemill.v1.TiersRequest
+	(*PartitionTiers)(nil),              // 45: tidemill.v1.PartitionTiers
+	(*WriteCatalogRequest)(nil),         // 46: tidemill.v1.WriteCatalogRequest
+	(*WriteCatalogResponse)(nil),        // 47: tidemill.v1.WriteCatalogResponse
+	(*RecoveryStep)(nil),                // 48: tidemill.v1.RecoveryStep
+	(*MirrorPayload)(nil),               // 49: tidemill.v1.MirrorPayload
+	(*ExportOffsetsRequest)(nil),        // 50: tidemill.v1.ExportOffsetsRequest
+	(*ExportOffsetsResponse)(nil),       // 51: tidemill.v1.ExportOffsetsResponse
+	(*ExportedGroup)(nil),               // 52: tidemill.v1.ExportedGroup
+	(*ExportedOffset)(nil),              // 53: tidemill.v1.ExportedOffset
+	(*ListQuery)(nil),                   // 54: tidemill.v1.ListQuery
+	(*ListSummary)(nil),                 // 55: tidemill.v1.ListSummary
+	(*MissingBroker)(nil),               // 56: tidemill.v1.MissingBroker
+	(*ListTopicStatisticsRequest)(nil),  // 57: tidemill.v1.ListTopicStatisticsRequest
+	(*ListTopicStatisticsResponse)(nil), // 58: tidemill.v1.ListTopicStatisticsResponse
+	(*TopicStatistics)(nil),             // 59: tidemill.v1.TopicStatistics
+	(*ListGroupStatisticsRequest)(nil),  // 60: tidemill.v1.ListGroupStatisticsRequest
+	(*ListGroupStatisticsResponse)(nil), // 61: tidemill.v1.ListGroupStatisticsResponse
+	(*GroupStatistics)(nil),             // 62: tidemill.v1.GroupStatistics
+	(*ListQueueStatisticsRequest)(nil),  // 63: tidemill.v1.ListQueueStatisticsRequest
+	(*ListQueueStatisticsResponse)(nil), // 64: tidemill.v1.ListQueueStatisticsResponse
+	(*QueueStatistics)(nil),             // 65: tidemill.v1.QueueStatistics
+	(*DeclaredName)(nil),                // 66: tidemill.v1.DeclaredName
+	(*ListConnectionsRequest)(nil),      // 67: tidemill.v1.ListConnectionsRequest
+	(*ListWorkersRequest)(nil),          // 68: tidemill.v1.ListWorkersRequest
+	(*ListConnectionsResponse)(nil),     // 69: tidemill.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),            // 70: tidemill.v1.ClientConnection
+	(*DescribeTrafficRequest)(nil),      // 71: tidemill.v1.DescribeTrafficRequest
+	(*DescribeTrafficResponse)(nil),     // 72: tidemill.v1.DescribeTrafficResponse
+	(*TrafficPoint)(nil),                // 73: tidemill.v1.TrafficPoint
+	(*StatisticsPayload)(nil),           // 74: tidemill.v1.StatisticsPayload
+	nil,                                 // 75: tidemill.v1.CreateTopicRequest.ConfigEntry
+	nil,                                 // 76: tidemill.v1.AlterTopicRequest.ConfigEntry
+	(IfExists)(0),                       // 77: tidemill.v1.IfExists
+	(*Topic)(nil),                       // 78: tidemill.v1.Topic
+	(*Partition)(nil),                   // 79: tidemill.v1.Partition
 }
 var file_tidemill_v1_admin_proto_depIdxs = []int32{
-	74, // 0: tidemill.v1.CreateTopicRequest.config:type_name -> tidemill.v1.CreateTopicRequest.ConfigEntry
-	76, // 1: tidemill.v1.CreateTopicRequest.if_exists:type_name -> tidemill.v1.IfExists
-	77, // 2: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
-	75, // 3: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
-	77, // 4: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
-	14, // 5: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
-	15, // 6: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
-	13, // 7: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
-	40, // 8: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
-	10, // 9: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
-	10, // 10: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
-	18, // 11: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
-	21, // 12: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
-	20, // 13: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
-	19, // 14: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
-	78, // 15: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
-	18, // 16: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
-	24, // 17: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
-	33, // 18: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 19: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 20: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 21: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	14, // 22: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
-	34, // 23: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
-	18, // 24: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
-	37, // 25: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
-	40, // 26: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
-	51, // 27: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
-	52, // 28: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
-	55, // 29: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
-	53, // 30: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	58, // 31: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
-	54, // 32: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 33: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 34: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	61, // 35: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
-	54, // 36: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	53, // 37: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	64, // 38: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
-	54, // 39: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 40: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 41: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
-	53, // 42: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
-	69, // 43: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
-	54, // 44: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
-	72, // 45: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
-	55, // 46: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
-	0,  // 47: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
-	2,  // 48: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
-	4,  // 49: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
-	6,  // 50: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
-	8,  // 51: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
-	56, // 52: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
-	59, // 53: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
-	62, // 54: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
-	66, // 55: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
-	67, // 56: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
-	70, // 57: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
-	73, // 58: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
-	11, // 59: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
-	16, // 60: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
-	22, // 61: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
-	38, // 62: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
-	25, // 63: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
-	27, // 64: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
-	29, // 65: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
-	31, // 66: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
-	35, // 67: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
-	41, // 68: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
-	43, // 69: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
-	43, // 70: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
-	45, // 71: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
-	49, // 72: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
-	47, // 73: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
-	48, // 74: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
-	1,  // 75: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
-	3,  // 76: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
-	5,  // 77: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
-	7,  // 78: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
-	9,  // 79: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
-	57, // 80: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
-	60, // 81: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
-	63, // 82: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
-	68, // 83: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
-	68, // 84: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
-	71, // 85: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
-	73, // 86: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
-	12, // 87: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
-	17, // 88: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
-	23, // 89: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
-	39, // 90: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
-	26, // 91: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
-	28, // 92: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
-	30, // 93: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
-	32, // 94: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
-	36, // 95: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
-	42, // 96: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
-	44, // 97: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
-	44, // 98: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
-	46, // 99: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
-	50, // 100: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
-	47, // 101: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
-	48, // 102: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
-	75, // [75:103] is the sub-list for method output_type
-	47, // [47:75] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	75, // 0: tidemill.v1.CreateTopicRequest.config:type_name -> tidemill.v1.CreateTopicRequest.ConfigEntry
+	77, // 1: tidemill.v1.CreateTopicRequest.if_exists:type_name -> tidemill.v1.IfExists
+	78, // 2: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
+	76, // 3: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
+	78, // 4: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
+	15, // 5: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
+	16, // 6: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
+	14, // 7: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
+	41, // 8: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
+	8,  // 9: tidemill.v1.ClusterStatusResponse.drains:type_name -> tidemill.v1.DrainStatus
+	11, // 10: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
+	11, // 11: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
+	19, // 12: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
+	22, // 13: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
+	21, // 14: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
+	20, // 15: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
+	79, // 16: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
+	19, // 17: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
+	25, // 18: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
+	34, // 19: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	34, // 20: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	34, // 21: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	34, // 22: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	15, // 23: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
+	35, // 24: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
+	8,  // 25: tidemill.v1.BookieNeeds.drain:type_name -> tidemill.v1.DrainStatus
+	19, // 26: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
+	38, // 27: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
+	41, // 28: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
+	52, // 29: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
+	53, // 30: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
+	56, // 31: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
+	54, // 32: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	59, // 33: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
+	55, // 34: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	66, // 35: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	54, // 36: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	62, // 37: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
+	55, // 38: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	54, // 39: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	65, // 40: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
+	55, // 41: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	66, // 42: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	54, // 43: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
+	54, // 44: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
+	70, // 45: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
+	55, // 46: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
+	73, // 47: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
+	56, // 48: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
+	0,  // 49: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
+	2,  // 50: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
+	4,  // 51: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
+	6,  // 52: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
+	9,  // 53: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
+	57, // 54: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
+	60, // 55: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
+	63, // 56: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
+	67, // 57: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
+	68, // 58: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
+	71, // 59: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
+	74, // 60: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
+	12, // 61: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
+	17, // 62: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
+	23, // 63: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
+	39, // 64: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
+	26, // 65: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
+	28, // 66: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
+	30, // 67: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
+	32, // 68: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
+	36, // 69: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
+	42, // 70: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
+	44, // 71: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
+	44, // 72: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
+	46, // 73: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
+	50, // 74: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
+	48, // 75: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
+	49, // 76: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
+	1,  // 77: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
+	3,  // 78: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
+	5,  // 79: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
+	7,  // 80: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
+	10, // 81: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
+	58, // 82: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
+	61, // 83: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
+	64, // 84: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
+	69, // 85: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
+	69, // 86: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
+	72, // 87: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
+	74, // 88: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
+	13, // 89: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
+	18, // 90: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
+	24, // 91: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
+	40, // 92: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
+	27, // 93: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
+	29, // 94: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
+	31, // 95: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
+	33, // 96: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
+	37, // 97: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
+	43, // 98: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
+	45, // 99: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
+	45, // 100: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
+	47, // 101: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
+	51, // 102: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
+	48, // 103: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
+	49, // 104: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
+	77, // [77:105] is the sub-list for method output_type
+	49, // [49:77] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_admin_proto_init() }
@@ -5484,24 +5657,24 @@ func file_tidemill_v1_admin_proto_init() {
 	}
 	file_tidemill_v1_common_proto_init()
 	file_tidemill_v1_metadata_proto_init()
-	file_tidemill_v1_admin_proto_msgTypes[16].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[23].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[19].OneofWrappers = []any{}
 	file_tidemill_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[37].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[44].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[58].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[61].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[64].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[69].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[72].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[25].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[38].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[45].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[59].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[62].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[65].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[70].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[73].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_admin_proto_rawDesc), len(file_tidemill_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

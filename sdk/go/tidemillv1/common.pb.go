@@ -866,6 +866,71 @@ func (x *AppliedPolicies) GetSettings() map[string]string {
 	return nil
 }
 
+// Failures of an application's handler. Brokers keep them only in memory, so they can start again from 0.
+type HandlerFailures struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of failures.
+	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// The text of the last one, cut to 1 024 bytes at a character boundary. It comes from the application, so show it only as plain
+	// text. Empty in a response to a caller that may not read the group or queue, because it can quote a record.
+	LastError string `protobuf:"bytes,2,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// When a broker learned of the last one, in milliseconds since the Unix epoch.
+	LastMs        int64 `protobuf:"varint,3,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandlerFailures) Reset() {
+	*x = HandlerFailures{}
+	mi := &file_tidemill_v1_common_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandlerFailures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandlerFailures) ProtoMessage() {}
+
+func (x *HandlerFailures) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_common_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandlerFailures.ProtoReflect.Descriptor instead.
+func (*HandlerFailures) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *HandlerFailures) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *HandlerFailures) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
+func (x *HandlerFailures) GetLastMs() int64 {
+	if x != nil {
+		return x.LastMs
+	}
+	return 0
+}
+
 var File_tidemill_v1_common_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_common_proto_rawDesc = "" +
@@ -932,7 +997,12 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*|\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"_\n" +
+	"\x0fHandlerFailures\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x02 \x01(\tR\tlastError\x12\x17\n" +
+	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs*|\n" +
 	"\vCompression\x12\x14\n" +
 	"\x10COMPRESSION_NONE\x10\x00\x12\x14\n" +
 	"\x10COMPRESSION_GZIP\x10\x01\x12\x16\n" +
@@ -961,7 +1031,7 @@ func file_tidemill_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_tidemill_v1_common_proto_goTypes = []any{
 	(Compression)(0),            // 0: tidemill.v1.Compression
 	(Isolation)(0),              // 1: tidemill.v1.Isolation
@@ -975,14 +1045,15 @@ var file_tidemill_v1_common_proto_goTypes = []any{
 	(*TransactionSequence)(nil), // 9: tidemill.v1.TransactionSequence
 	(*Owner)(nil),               // 10: tidemill.v1.Owner
 	(*AppliedPolicies)(nil),     // 11: tidemill.v1.AppliedPolicies
-	nil,                         // 12: tidemill.v1.AppliedPolicies.DefinitionEntry
-	nil,                         // 13: tidemill.v1.AppliedPolicies.SettingsEntry
+	(*HandlerFailures)(nil),     // 12: tidemill.v1.HandlerFailures
+	nil,                         // 13: tidemill.v1.AppliedPolicies.DefinitionEntry
+	nil,                         // 14: tidemill.v1.AppliedPolicies.SettingsEntry
 }
 var file_tidemill_v1_common_proto_depIdxs = []int32{
 	4,  // 0: tidemill.v1.Record.headers:type_name -> tidemill.v1.Header
 	9,  // 1: tidemill.v1.Transaction.sequences:type_name -> tidemill.v1.TransactionSequence
-	12, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
-	13, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
+	13, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
+	14, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
 	4,  // [4:4] is the sub-list for method output_type
 	4,  // [4:4] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
@@ -1003,7 +1074,7 @@ func file_tidemill_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_common_proto_rawDesc), len(file_tidemill_v1_common_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

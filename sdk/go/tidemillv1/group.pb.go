@@ -836,7 +836,10 @@ type HeartbeatRequest struct {
 	// All partitions that the member still reads or has yet to commit. If absent, the heartbeat confirms no revocation.
 	Owned *OwnedPartitions `protobuf:"bytes,5,opt,name=owned,proto3" json:"owned,omitempty"`
 	// A new subscription. Absent means unchanged.
-	Subscription  *Subscription `protobuf:"bytes,6,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Subscription *Subscription `protobuf:"bytes,6,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// The state of the member's handler, for DescribeGroup. It replaces the previous report. Absent means unchanged.
+	// Brokers before 0.5.0 ignore this field.
+	Report        *HandlerReport `protobuf:"bytes,7,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,6 +916,142 @@ func (x *HeartbeatRequest) GetSubscription() *Subscription {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetReport() *HandlerReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+// What a member reports about its handler. The coordinator forgets it when the member leaves or the coordinator moves.
+type HandlerReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All failures since the member joined. Absent if there was none.
+	Failures *HandlerFailures `protobuf:"bytes,1,opt,name=failures,proto3" json:"failures,omitempty"`
+	// Up to 1 000 partitions that are failing or paused, those that have been failing for longest first. The coordinator keeps the
+	// error texts of the first 32, and ignores partitions that the member does not hold.
+	Partitions    []*PartitionReport `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandlerReport) Reset() {
+	*x = HandlerReport{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandlerReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandlerReport) ProtoMessage() {}
+
+func (x *HandlerReport) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandlerReport.ProtoReflect.Descriptor instead.
+func (*HandlerReport) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *HandlerReport) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *HandlerReport) GetPartitions() []*PartitionReport {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// A partition that a member does not advance.
+type PartitionReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic's id.
+	TopicId uint64 `protobuf:"varint,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The failures since the partition last advanced. Absent if there was none.
+	Failures *HandlerFailures `protobuf:"bytes,3,opt,name=failures,proto3" json:"failures,omitempty"`
+	// The application has paused it.
+	Paused        bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReport) Reset() {
+	*x = PartitionReport{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReport) ProtoMessage() {}
+
+func (x *PartitionReport) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReport.ProtoReflect.Descriptor instead.
+func (*PartitionReport) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PartitionReport) GetTopicId() uint64 {
+	if x != nil {
+		return x.TopicId
+	}
+	return 0
+}
+
+func (x *PartitionReport) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PartitionReport) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *PartitionReport) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 type OwnedPartitions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Up to 100 000 partitions.
@@ -923,7 +1062,7 @@ type OwnedPartitions struct {
 
 func (x *OwnedPartitions) Reset() {
 	*x = OwnedPartitions{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1074,7 @@ func (x *OwnedPartitions) String() string {
 func (*OwnedPartitions) ProtoMessage() {}
 
 func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1087,7 @@ func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnedPartitions.ProtoReflect.Descriptor instead.
 func (*OwnedPartitions) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OwnedPartitions) GetPartitions() []*GroupPartition {
@@ -972,7 +1111,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1123,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1136,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1037,7 +1176,7 @@ type LeaveGroupRequest struct {
 
 func (x *LeaveGroupRequest) Reset() {
 	*x = LeaveGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1188,7 @@ func (x *LeaveGroupRequest) String() string {
 func (*LeaveGroupRequest) ProtoMessage() {}
 
 func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1201,7 @@ func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupRequest.ProtoReflect.Descriptor instead.
 func (*LeaveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaveGroupRequest) GetGroup() string {
@@ -1101,7 +1240,7 @@ type LeaveGroupResponse struct {
 
 func (x *LeaveGroupResponse) Reset() {
 	*x = LeaveGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1252,7 @@ func (x *LeaveGroupResponse) String() string {
 func (*LeaveGroupResponse) ProtoMessage() {}
 
 func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1265,7 @@ func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupResponse.ProtoReflect.Descriptor instead.
 func (*LeaveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 type CommitOffsetsRequest struct {
@@ -1148,7 +1287,7 @@ type CommitOffsetsRequest struct {
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1299,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1312,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -1231,7 +1370,7 @@ type OffsetToCommit struct {
 
 func (x *OffsetToCommit) Reset() {
 	*x = OffsetToCommit{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1382,7 @@ func (x *OffsetToCommit) String() string {
 func (*OffsetToCommit) ProtoMessage() {}
 
 func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1395,7 @@ func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetToCommit.ProtoReflect.Descriptor instead.
 func (*OffsetToCommit) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *OffsetToCommit) GetTopic() string {
@@ -1311,7 +1450,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1462,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1475,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CommitOffsetsResponse) GetResults() []*CommittedResult {
@@ -1362,7 +1501,7 @@ type CommittedResult struct {
 
 func (x *CommittedResult) Reset() {
 	*x = CommittedResult{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1513,7 @@ func (x *CommittedResult) String() string {
 func (*CommittedResult) ProtoMessage() {}
 
 func (x *CommittedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1526,7 @@ func (x *CommittedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedResult.ProtoReflect.Descriptor instead.
 func (*CommittedResult) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CommittedResult) GetTopic() string {
@@ -1437,7 +1576,7 @@ type FetchOffsetsRequest struct {
 
 func (x *FetchOffsetsRequest) Reset() {
 	*x = FetchOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1588,7 @@ func (x *FetchOffsetsRequest) String() string {
 func (*FetchOffsetsRequest) ProtoMessage() {}
 
 func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1601,7 @@ func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FetchOffsetsRequest) GetGroup() string {
@@ -1510,7 +1649,7 @@ type FetchOffsetsResponse struct {
 
 func (x *FetchOffsetsResponse) Reset() {
 	*x = FetchOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1661,7 @@ func (x *FetchOffsetsResponse) String() string {
 func (*FetchOffsetsResponse) ProtoMessage() {}
 
 func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1674,7 @@ func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchOffsetsResponse) GetOffsets() []*CommittedOffset {
@@ -1569,7 +1708,7 @@ type CommittedOffset struct {
 
 func (x *CommittedOffset) Reset() {
 	*x = CommittedOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1720,7 @@ func (x *CommittedOffset) String() string {
 func (*CommittedOffset) ProtoMessage() {}
 
 func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1733,7 @@ func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedOffset.ProtoReflect.Descriptor instead.
 func (*CommittedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommittedOffset) GetTopic() string {
@@ -1661,7 +1800,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1812,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1825,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 type ListGroupsResponse struct {
@@ -1701,7 +1840,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1852,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1865,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -1767,7 +1906,7 @@ type GroupSummary struct {
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1918,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1931,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GroupSummary) GetName() string {
@@ -1861,7 +2000,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +2012,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +2025,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -1912,7 +2051,7 @@ type DescribeGroupResponse struct {
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2063,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2076,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DescribeGroupResponse) GetSummary() *GroupSummary {
@@ -1981,7 +2120,7 @@ type GroupClaim struct {
 
 func (x *GroupClaim) Reset() {
 	*x = GroupClaim{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2132,7 @@ func (x *GroupClaim) String() string {
 func (*GroupClaim) ProtoMessage() {}
 
 func (x *GroupClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2145,7 @@ func (x *GroupClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClaim.ProtoReflect.Descriptor instead.
 func (*GroupClaim) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GroupClaim) GetUid() string {
@@ -2037,7 +2176,7 @@ type GroupDeclaration struct {
 
 func (x *GroupDeclaration) Reset() {
 	*x = GroupDeclaration{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2188,7 @@ func (x *GroupDeclaration) String() string {
 func (*GroupDeclaration) ProtoMessage() {}
 
 func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2201,7 @@ func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeclaration.ProtoReflect.Descriptor instead.
 func (*GroupDeclaration) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GroupDeclaration) GetClaim() *GroupClaim {
@@ -2100,7 +2239,7 @@ type GroupReset struct {
 
 func (x *GroupReset) Reset() {
 	*x = GroupReset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2251,7 @@ func (x *GroupReset) String() string {
 func (*GroupReset) ProtoMessage() {}
 
 func (x *GroupReset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2264,7 @@ func (x *GroupReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReset.ProtoReflect.Descriptor instead.
 func (*GroupReset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GroupReset) GetId() string {
@@ -2168,14 +2307,16 @@ type GroupMember struct {
 	// The partitions that the member will have after the rebalance.
 	Target []*AssignedPartition `protobuf:"bytes,8,rep,name=target,proto3" json:"target,omitempty"`
 	// A static member that left and is expected to return.
-	Away          bool `protobuf:"varint,9,opt,name=away,proto3" json:"away,omitempty"`
+	Away bool `protobuf:"varint,9,opt,name=away,proto3" json:"away,omitempty"`
+	// The failures that the member has reported since it joined. Absent if there was none.
+	Failures      *HandlerFailures `protobuf:"bytes,10,opt,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2328,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2341,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GroupMember) GetId() string {
@@ -2266,6 +2407,13 @@ func (x *GroupMember) GetAway() bool {
 	return false
 }
 
+func (x *GroupMember) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
 type GroupOffset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the topic.
@@ -2288,14 +2436,21 @@ type GroupOffset struct {
 	// Commit time in milliseconds since the Unix epoch.
 	CommitTimeMs int64 `protobuf:"varint,9,opt,name=commit_time_ms,json=commitTimeMs,proto3" json:"commit_time_ms,omitempty"`
 	// The text that was stored with the offset.
-	Metadata      string `protobuf:"bytes,10,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	Metadata string `protobuf:"bytes,10,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	// How long the partition has had lag without a change of its committed offset, for members of any protocol. 0 without lag. It
+	// counts from when this coordinator first saw that state, so it can be too low. Absent if unknown, and from brokers before 0.5.0.
+	StalledMs *uint64 `protobuf:"varint,11,opt,name=stalled_ms,json=stalledMs,proto3,oneof" json:"stalled_ms,omitempty"`
+	// The failures that its member has reported since the partition last advanced. Absent if there was none.
+	Failures *HandlerFailures `protobuf:"bytes,12,opt,name=failures,proto3" json:"failures,omitempty"`
+	// Its member reports that the application has paused it.
+	Paused        bool `protobuf:"varint,13,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2462,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2475,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GroupOffset) GetTopic() string {
@@ -2393,6 +2548,27 @@ func (x *GroupOffset) GetMetadata() string {
 	return ""
 }
 
+func (x *GroupOffset) GetStalledMs() uint64 {
+	if x != nil && x.StalledMs != nil {
+		return *x.StalledMs
+	}
+	return 0
+}
+
+func (x *GroupOffset) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *GroupOffset) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -2422,7 +2598,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2610,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2623,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -2611,7 +2787,7 @@ type ResetOnce struct {
 
 func (x *ResetOnce) Reset() {
 	*x = ResetOnce{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2799,7 @@ func (x *ResetOnce) String() string {
 func (*ResetOnce) ProtoMessage() {}
 
 func (x *ResetOnce) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2812,7 @@ func (x *ResetOnce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOnce.ProtoReflect.Descriptor instead.
 func (*ResetOnce) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResetOnce) GetId() string {
@@ -2663,7 +2839,7 @@ type ExactOffsets struct {
 
 func (x *ExactOffsets) Reset() {
 	*x = ExactOffsets{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2851,7 @@ func (x *ExactOffsets) String() string {
 func (*ExactOffsets) ProtoMessage() {}
 
 func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2864,7 @@ func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExactOffsets.ProtoReflect.Descriptor instead.
 func (*ExactOffsets) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExactOffsets) GetOffsets() []*OffsetToCommit {
@@ -2712,7 +2888,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2900,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2913,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -2777,7 +2953,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +2965,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +2978,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OffsetChange) GetTopic() string {
@@ -2843,7 +3019,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +3031,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +3044,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -2886,7 +3062,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3074,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3087,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 type GroupConfig struct {
@@ -2941,7 +3117,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3129,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3142,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GroupConfig) GetMode() string {
@@ -3046,7 +3222,7 @@ type StaticAssignment struct {
 
 func (x *StaticAssignment) Reset() {
 	*x = StaticAssignment{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3234,7 @@ func (x *StaticAssignment) String() string {
 func (*StaticAssignment) ProtoMessage() {}
 
 func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3247,7 @@ func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaticAssignment.ProtoReflect.Descriptor instead.
 func (*StaticAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StaticAssignment) GetInstance() string {
@@ -3109,7 +3285,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3297,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3310,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConfigureGroupRequest) GetGroup() string {
@@ -3168,7 +3344,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3356,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3369,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConfigureGroupResponse) GetVersion() uint64 {
@@ -3213,7 +3389,7 @@ type GetGroupConfigRequest struct {
 
 func (x *GetGroupConfigRequest) Reset() {
 	*x = GetGroupConfigRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3401,7 @@ func (x *GetGroupConfigRequest) String() string {
 func (*GetGroupConfigRequest) ProtoMessage() {}
 
 func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3414,7 @@ func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetGroupConfigRequest) GetGroup() string {
@@ -3260,7 +3436,7 @@ type GetGroupConfigResponse struct {
 
 func (x *GetGroupConfigResponse) Reset() {
 	*x = GetGroupConfigResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3448,7 @@ func (x *GetGroupConfigResponse) String() string {
 func (*GetGroupConfigResponse) ProtoMessage() {}
 
 func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3461,7 @@ func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetGroupConfigResponse) GetConfig() *GroupConfig {
@@ -3321,7 +3497,7 @@ type DeclareGroupRequest struct {
 
 func (x *DeclareGroupRequest) Reset() {
 	*x = DeclareGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3509,7 @@ func (x *DeclareGroupRequest) String() string {
 func (*DeclareGroupRequest) ProtoMessage() {}
 
 func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3522,7 @@ func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeclareGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeclareGroupRequest) GetGroup() string {
@@ -3396,7 +3572,7 @@ type DeclareGroupResponse struct {
 
 func (x *DeclareGroupResponse) Reset() {
 	*x = DeclareGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3584,7 @@ func (x *DeclareGroupResponse) String() string {
 func (*DeclareGroupResponse) ProtoMessage() {}
 
 func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3597,7 @@ func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeclareGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeclareGroupResponse) GetChanged() bool {
@@ -3452,7 +3628,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3640,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3653,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReleaseGroupRequest) GetGroup() string {
@@ -3513,7 +3689,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3701,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3714,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReleaseGroupResponse) GetDone() ReleaseDone {
@@ -3611,14 +3787,25 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\bearliest\x18\x01 \x01(\bH\x00R\bearliest\x12\x18\n" +
 	"\x06latest\x18\x02 \x01(\bH\x00R\x06latest\x12#\n" +
 	"\ftimestamp_ms\x18\x03 \x01(\x03H\x00R\vtimestampMsB\x04\n" +
-	"\x02at\"\xe5\x01\n" +
+	"\x02at\"\x99\x02\n" +
 	"\x10HeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x122\n" +
 	"\x05owned\x18\x05 \x01(\v2\x1c.tidemill.v1.OwnedPartitionsR\x05owned\x12=\n" +
-	"\fsubscription\x18\x06 \x01(\v2\x19.tidemill.v1.SubscriptionR\fsubscription\"N\n" +
+	"\fsubscription\x18\x06 \x01(\v2\x19.tidemill.v1.SubscriptionR\fsubscription\x122\n" +
+	"\x06report\x18\a \x01(\v2\x1a.tidemill.v1.HandlerReportR\x06report\"\x87\x01\n" +
+	"\rHandlerReport\x128\n" +
+	"\bfailures\x18\x01 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12<\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\v2\x1c.tidemill.v1.PartitionReportR\n" +
+	"partitions\"\x9c\x01\n" +
+	"\x0fPartitionReport\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x128\n" +
+	"\bfailures\x18\x03 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x16\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\"N\n" +
 	"\x0fOwnedPartitions\x12;\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1b.tidemill.v1.GroupPartitionR\n" +
@@ -3707,7 +3894,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"GroupReset\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xea\x02\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xa4\x03\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x16\n" +
@@ -3717,7 +3904,9 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\bassigned\x18\x06 \x03(\v2\x1e.tidemill.v1.AssignedPartitionR\bassigned\x12:\n" +
 	"\brevoking\x18\a \x03(\v2\x1e.tidemill.v1.AssignedPartitionR\brevoking\x126\n" +
 	"\x06target\x18\b \x03(\v2\x1e.tidemill.v1.AssignedPartitionR\x06target\x12\x12\n" +
-	"\x04away\x18\t \x01(\bR\x04away\"\x9c\x02\n" +
+	"\x04away\x18\t \x01(\bR\x04away\x128\n" +
+	"\bfailures\x18\n" +
+	" \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\"\xa1\x03\n" +
 	"\vGroupOffset\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1c\n" +
@@ -3729,7 +3918,12 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x06member\x18\b \x01(\tR\x06member\x12$\n" +
 	"\x0ecommit_time_ms\x18\t \x01(\x03R\fcommitTimeMs\x12\x1a\n" +
 	"\bmetadata\x18\n" +
-	" \x01(\tR\bmetadata\"\x89\x03\n" +
+	" \x01(\tR\bmetadata\x12\"\n" +
+	"\n" +
+	"stalled_ms\x18\v \x01(\x04H\x00R\tstalledMs\x88\x01\x01\x128\n" +
+	"\bfailures\x18\f \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x16\n" +
+	"\x06paused\x18\r \x01(\bR\x06pausedB\r\n" +
+	"\v_stalled_ms\"\x89\x03\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1e\n" +
@@ -3851,7 +4045,7 @@ func file_tidemill_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_tidemill_v1_group_proto_goTypes = []any{
 	(ReleaseDone)(0),                // 0: tidemill.v1.ReleaseDone
 	(*FindCoordinatorRequest)(nil),  // 1: tidemill.v1.FindCoordinatorRequest
@@ -3864,125 +4058,134 @@ var file_tidemill_v1_group_proto_goTypes = []any{
 	(*AssignedPartition)(nil),       // 8: tidemill.v1.AssignedPartition
 	(*StartAt)(nil),                 // 9: tidemill.v1.StartAt
 	(*HeartbeatRequest)(nil),        // 10: tidemill.v1.HeartbeatRequest
-	(*OwnedPartitions)(nil),         // 11: tidemill.v1.OwnedPartitions
-	(*GroupPartition)(nil),          // 12: tidemill.v1.GroupPartition
-	(*LeaveGroupRequest)(nil),       // 13: tidemill.v1.LeaveGroupRequest
-	(*LeaveGroupResponse)(nil),      // 14: tidemill.v1.LeaveGroupResponse
-	(*CommitOffsetsRequest)(nil),    // 15: tidemill.v1.CommitOffsetsRequest
-	(*OffsetToCommit)(nil),          // 16: tidemill.v1.OffsetToCommit
-	(*CommitOffsetsResponse)(nil),   // 17: tidemill.v1.CommitOffsetsResponse
-	(*CommittedResult)(nil),         // 18: tidemill.v1.CommittedResult
-	(*FetchOffsetsRequest)(nil),     // 19: tidemill.v1.FetchOffsetsRequest
-	(*FetchOffsetsResponse)(nil),    // 20: tidemill.v1.FetchOffsetsResponse
-	(*CommittedOffset)(nil),         // 21: tidemill.v1.CommittedOffset
-	(*ListGroupsRequest)(nil),       // 22: tidemill.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),      // 23: tidemill.v1.ListGroupsResponse
-	(*GroupSummary)(nil),            // 24: tidemill.v1.GroupSummary
-	(*DescribeGroupRequest)(nil),    // 25: tidemill.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),   // 26: tidemill.v1.DescribeGroupResponse
-	(*GroupClaim)(nil),              // 27: tidemill.v1.GroupClaim
-	(*GroupDeclaration)(nil),        // 28: tidemill.v1.GroupDeclaration
-	(*GroupReset)(nil),              // 29: tidemill.v1.GroupReset
-	(*GroupMember)(nil),             // 30: tidemill.v1.GroupMember
-	(*GroupOffset)(nil),             // 31: tidemill.v1.GroupOffset
-	(*ResetOffsetsRequest)(nil),     // 32: tidemill.v1.ResetOffsetsRequest
-	(*ResetOnce)(nil),               // 33: tidemill.v1.ResetOnce
-	(*ExactOffsets)(nil),            // 34: tidemill.v1.ExactOffsets
-	(*ResetOffsetsResponse)(nil),    // 35: tidemill.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),            // 36: tidemill.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),      // 37: tidemill.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),     // 38: tidemill.v1.DeleteGroupResponse
-	(*GroupConfig)(nil),             // 39: tidemill.v1.GroupConfig
-	(*StaticAssignment)(nil),        // 40: tidemill.v1.StaticAssignment
-	(*ConfigureGroupRequest)(nil),   // 41: tidemill.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),  // 42: tidemill.v1.ConfigureGroupResponse
-	(*GetGroupConfigRequest)(nil),   // 43: tidemill.v1.GetGroupConfigRequest
-	(*GetGroupConfigResponse)(nil),  // 44: tidemill.v1.GetGroupConfigResponse
-	(*DeclareGroupRequest)(nil),     // 45: tidemill.v1.DeclareGroupRequest
-	(*DeclareGroupResponse)(nil),    // 46: tidemill.v1.DeclareGroupResponse
-	(*ReleaseGroupRequest)(nil),     // 47: tidemill.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),    // 48: tidemill.v1.ReleaseGroupResponse
-	nil,                             // 49: tidemill.v1.GroupConfig.SettingsEntry
-	(*Error)(nil),                   // 50: tidemill.v1.Error
+	(*HandlerReport)(nil),           // 11: tidemill.v1.HandlerReport
+	(*PartitionReport)(nil),         // 12: tidemill.v1.PartitionReport
+	(*OwnedPartitions)(nil),         // 13: tidemill.v1.OwnedPartitions
+	(*GroupPartition)(nil),          // 14: tidemill.v1.GroupPartition
+	(*LeaveGroupRequest)(nil),       // 15: tidemill.v1.LeaveGroupRequest
+	(*LeaveGroupResponse)(nil),      // 16: tidemill.v1.LeaveGroupResponse
+	(*CommitOffsetsRequest)(nil),    // 17: tidemill.v1.CommitOffsetsRequest
+	(*OffsetToCommit)(nil),          // 18: tidemill.v1.OffsetToCommit
+	(*CommitOffsetsResponse)(nil),   // 19: tidemill.v1.CommitOffsetsResponse
+	(*CommittedResult)(nil),         // 20: tidemill.v1.CommittedResult
+	(*FetchOffsetsRequest)(nil),     // 21: tidemill.v1.FetchOffsetsRequest
+	(*FetchOffsetsResponse)(nil),    // 22: tidemill.v1.FetchOffsetsResponse
+	(*CommittedOffset)(nil),         // 23: tidemill.v1.CommittedOffset
+	(*ListGroupsRequest)(nil),       // 24: tidemill.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),      // 25: tidemill.v1.ListGroupsResponse
+	(*GroupSummary)(nil),            // 26: tidemill.v1.GroupSummary
+	(*DescribeGroupRequest)(nil),    // 27: tidemill.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),   // 28: tidemill.v1.DescribeGroupResponse
+	(*GroupClaim)(nil),              // 29: tidemill.v1.GroupClaim
+	(*GroupDeclaration)(nil),        // 30: tidemill.v1.GroupDeclaration
+	(*GroupReset)(nil),              // 31: tidemill.v1.GroupReset
+	(*GroupMember)(nil),             // 32: tidemill.v1.GroupMember
+	(*GroupOffset)(nil),             // 33: tidemill.v1.GroupOffset
+	(*ResetOffsetsRequest)(nil),     // 34: tidemill.v1.ResetOffsetsRequest
+	(*ResetOnce)(nil),               // 35: tidemill.v1.ResetOnce
+	(*ExactOffsets)(nil),            // 36: tidemill.v1.ExactOffsets
+	(*ResetOffsetsResponse)(nil),    // 37: tidemill.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),            // 38: tidemill.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),      // 39: tidemill.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),     // 40: tidemill.v1.DeleteGroupResponse
+	(*GroupConfig)(nil),             // 41: tidemill.v1.GroupConfig
+	(*StaticAssignment)(nil),        // 42: tidemill.v1.StaticAssignment
+	(*ConfigureGroupRequest)(nil),   // 43: tidemill.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),  // 44: tidemill.v1.ConfigureGroupResponse
+	(*GetGroupConfigRequest)(nil),   // 45: tidemill.v1.GetGroupConfigRequest
+	(*GetGroupConfigResponse)(nil),  // 46: tidemill.v1.GetGroupConfigResponse
+	(*DeclareGroupRequest)(nil),     // 47: tidemill.v1.DeclareGroupRequest
+	(*DeclareGroupResponse)(nil),    // 48: tidemill.v1.DeclareGroupResponse
+	(*ReleaseGroupRequest)(nil),     // 49: tidemill.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),    // 50: tidemill.v1.ReleaseGroupResponse
+	nil,                             // 51: tidemill.v1.GroupConfig.SettingsEntry
+	(*HandlerFailures)(nil),         // 52: tidemill.v1.HandlerFailures
+	(*Error)(nil),                   // 53: tidemill.v1.Error
 }
 var file_tidemill_v1_group_proto_depIdxs = []int32{
 	6,  // 0: tidemill.v1.SubscribeRequest.join:type_name -> tidemill.v1.JoinGroupRequest
 	10, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
-	13, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
+	15, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
 	7,  // 3: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
 	3,  // 4: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
 	8,  // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
 	8,  // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
 	9,  // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
-	11, // 8: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
+	13, // 8: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
 	3,  // 9: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
-	12, // 10: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
-	16, // 11: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
-	18, // 12: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
-	50, // 13: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
-	12, // 14: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
-	21, // 15: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
-	50, // 16: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
-	24, // 17: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
-	27, // 18: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
-	24, // 19: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
-	30, // 20: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
-	31, // 21: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
-	28, // 22: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
-	27, // 23: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
-	29, // 24: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
-	3,  // 25: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
-	8,  // 26: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
-	8,  // 27: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
-	8,  // 28: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
-	34, // 29: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
-	33, // 30: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
-	16, // 31: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
-	36, // 32: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
-	40, // 33: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
-	9,  // 34: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
-	49, // 35: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
-	39, // 36: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	39, // 37: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
-	27, // 38: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
-	39, // 39: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	0,  // 40: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
-	27, // 41: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
-	1,  // 42: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
-	4,  // 43: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
-	6,  // 44: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
-	10, // 45: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
-	13, // 46: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
-	15, // 47: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
-	19, // 48: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
-	22, // 49: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
-	25, // 50: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
-	32, // 51: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
-	37, // 52: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
-	41, // 53: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
-	43, // 54: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
-	45, // 55: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
-	47, // 56: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
-	2,  // 57: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
-	5,  // 58: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
-	7,  // 59: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
-	7,  // 60: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
-	14, // 61: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
-	17, // 62: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
-	20, // 63: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
-	23, // 64: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
-	26, // 65: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
-	35, // 66: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
-	38, // 67: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
-	42, // 68: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
-	44, // 69: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
-	46, // 70: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
-	48, // 71: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
-	57, // [57:72] is the sub-list for method output_type
-	42, // [42:57] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	11, // 10: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
+	52, // 11: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
+	12, // 12: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
+	52, // 13: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
+	14, // 14: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
+	18, // 15: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
+	20, // 16: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
+	53, // 17: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
+	14, // 18: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
+	23, // 19: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
+	53, // 20: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
+	26, // 21: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
+	29, // 22: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
+	26, // 23: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
+	32, // 24: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
+	33, // 25: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
+	30, // 26: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
+	29, // 27: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
+	31, // 28: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
+	3,  // 29: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
+	8,  // 30: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
+	8,  // 31: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
+	8,  // 32: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
+	52, // 33: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
+	52, // 34: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
+	36, // 35: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
+	35, // 36: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
+	18, // 37: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
+	38, // 38: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
+	42, // 39: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
+	9,  // 40: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
+	51, // 41: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
+	41, // 42: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	41, // 43: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
+	29, // 44: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
+	41, // 45: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	0,  // 46: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
+	29, // 47: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
+	1,  // 48: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
+	4,  // 49: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
+	6,  // 50: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
+	10, // 51: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
+	15, // 52: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
+	17, // 53: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
+	21, // 54: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
+	24, // 55: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
+	27, // 56: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
+	34, // 57: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
+	39, // 58: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
+	43, // 59: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
+	45, // 60: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
+	47, // 61: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
+	49, // 62: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
+	2,  // 63: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
+	5,  // 64: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
+	7,  // 65: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
+	7,  // 66: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
+	16, // 67: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
+	19, // 68: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
+	22, // 69: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
+	25, // 70: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
+	28, // 71: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
+	37, // 72: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
+	40, // 73: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
+	44, // 74: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
+	46, // 75: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
+	48, // 76: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
+	50, // 77: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
+	63, // [63:78] is the sub-list for method output_type
+	48, // [48:63] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_group_proto_init() }
@@ -4001,7 +4204,8 @@ func file_tidemill_v1_group_proto_init() {
 		(*StartAt_Latest)(nil),
 		(*StartAt_TimestampMs)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[31].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[32].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[33].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 		(*ResetOffsetsRequest_Offset)(nil),
@@ -4009,14 +4213,14 @@ func file_tidemill_v1_group_proto_init() {
 		(*ResetOffsetsRequest_Exact)(nil),
 		(*ResetOffsetsRequest_Remove)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[40].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_group_proto_rawDesc), len(file_tidemill_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   49,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,70 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// What the broker is to do with a partition.
+type PartitionAction int32
+
+const (
+	// Nothing changes.
+	PartitionAction_PARTITION_ACTION_UNSPECIFIED PartitionAction = 0
+	// The application has paused the partition, and the client has dropped its unprocessed records. The broker frees their room,
+	// returns to the first unprocessed offset, adds 1 to the assignment's `rewinds`, and delivers nothing until it is resumed.
+	// It does all of that even if the partition is already paused.
+	PartitionAction_PARTITION_ACTION_PAUSE PartitionAction = 1
+	// The same, but the client only waits to retry a record, so DescribeGroup does not show the partition as paused.
+	PartitionAction_PARTITION_ACTION_BACK_OFF PartitionAction = 2
+	// Deliver again. After a back-off, the partition gets only one delivery until it advances.
+	PartitionAction_PARTITION_ACTION_RESUME PartitionAction = 3
+	// Confirms a revocation: no handler runs for the partition, and `processed` is final. The broker commits it, and then lets the
+	// partition move. This ends the assignment. INVALID_ARGUMENT if it was not revoked.
+	PartitionAction_PARTITION_ACTION_RELEASE PartitionAction = 4
+)
+
+// Enum value maps for PartitionAction.
+var (
+	PartitionAction_name = map[int32]string{
+		0: "PARTITION_ACTION_UNSPECIFIED",
+		1: "PARTITION_ACTION_PAUSE",
+		2: "PARTITION_ACTION_BACK_OFF",
+		3: "PARTITION_ACTION_RESUME",
+		4: "PARTITION_ACTION_RELEASE",
+	}
+	PartitionAction_value = map[string]int32{
+		"PARTITION_ACTION_UNSPECIFIED": 0,
+		"PARTITION_ACTION_PAUSE":       1,
+		"PARTITION_ACTION_BACK_OFF":    2,
+		"PARTITION_ACTION_RESUME":      3,
+		"PARTITION_ACTION_RELEASE":     4,
+	}
+)
+
+func (x PartitionAction) Enum() *PartitionAction {
+	p := new(PartitionAction)
+	*p = x
+	return p
+}
+
+func (x PartitionAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PartitionAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_tidemill_v1_messages_proto_enumTypes[0].Descriptor()
+}
+
+func (PartitionAction) Type() protoreflect.EnumType {
+	return &file_tidemill_v1_messages_proto_enumTypes[0]
+}
+
+func (x PartitionAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PartitionAction.Descriptor instead.
+func (PartitionAction) EnumDescriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{0}
+}
+
 type InitPublisherRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of an existing topic. Set either this or `queue`.
@@ -419,7 +483,10 @@ type ConsumeRequest struct {
 	MaxUncommittedRecords uint32 `protobuf:"varint,14,opt,name=max_uncommitted_records,json=maxUncommittedRecords,proto3" json:"max_uncommitted_records,omitempty"`
 	// When the broker renews the connection, it waits until every delivered record is committed, and ends this stream with the
 	// subcode CONNECTION_RENEWED. Open a new stream at once. It has no effect without a group.
-	AllowRenewal  bool `protobuf:"varint,15,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
+	AllowRenewal bool `protobuf:"varint,15,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
+	// With a group: the member's name, which DescribeGroup shows at the start of `client`. It need not be unique. It is cut to
+	// 128 bytes, and control characters become spaces. Brokers before 0.5.0 ignore this field.
+	MemberName    string `protobuf:"bytes,16,opt,name=member_name,json=memberName,proto3" json:"member_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -557,6 +624,13 @@ func (x *ConsumeRequest) GetAllowRenewal() bool {
 		return x.AllowRenewal
 	}
 	return false
+}
+
+func (x *ConsumeRequest) GetMemberName() string {
+	if x != nil {
+		return x.MemberName
+	}
+	return ""
 }
 
 // Conditions on a record. It must meet those on its key, those on its headers, and the one on its text.
@@ -1245,6 +1319,1023 @@ func (x *RefusedPartition) GetError() *Error {
 	return nil
 }
 
+// A client may have up to 4 of these in flight for one Publisher id. It derives the Publisher of each further request by adding 1
+// to `sequence`, up to 32 766, and sets `after_previous`. It repeats a request only after its previous attempt has ended, and
+// after all earlier requests have their final results.
+// A request is then written only after all earlier ones are written completely. So if a retry finds that a partition already has a
+// later request, the broker reports its records as written, where Publish returns PRODUCER_FENCED. For the same reason, never
+// repeat a request after sending a later one without `after_previous`.
+type PublishBatchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of an existing topic.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// An encoded RecordList, with the limits of PublishRequest.records. It is passed as bytes so that a client can append each record
+	// to one buffer, and the broker can split it without decoding each record into an object.
+	Records []byte `protobuf:"bytes,2,opt,name=records,proto3" json:"records,omitempty"`
+	// Required. The first one comes from InitPublisher.
+	Publisher *Publisher `protobuf:"bytes,3,opt,name=publisher,proto3" json:"publisher,omitempty"`
+	// Write all records to this partition, whatever their keys are. Absent: choose by key.
+	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// The request with the previous `sequence` has no final result yet. The broker prepares this one, and writes it once it has seen
+	// every record of that one written. If that one fails, or does not reach this broker within a second, this one fails with
+	// NOT_READY and writes nothing. A retry clears this field and changes nothing else.
+	AfterPrevious bool `protobuf:"varint,5,opt,name=after_previous,json=afterPrevious,proto3" json:"after_previous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishBatchRequest) Reset() {
+	*x = PublishBatchRequest{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishBatchRequest) ProtoMessage() {}
+
+func (x *PublishBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishBatchRequest.ProtoReflect.Descriptor instead.
+func (*PublishBatchRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PublishBatchRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PublishBatchRequest) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *PublishBatchRequest) GetPublisher() *Publisher {
+	if x != nil {
+		return x.Publisher
+	}
+	return nil
+}
+
+func (x *PublishBatchRequest) GetPartition() uint32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
+}
+
+func (x *PublishBatchRequest) GetAfterPrevious() bool {
+	if x != nil {
+		return x.AfterPrevious
+	}
+	return false
+}
+
+// The content of PublishBatchRequest.records. Two encoded lists, one after the other, are the encoding of the joined list.
+type RecordList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The records, in order.
+	Records       []*Record `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordList) Reset() {
+	*x = RecordList{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordList) ProtoMessage() {}
+
+func (x *RecordList) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordList.ProtoReflect.Descriptor instead.
+func (*RecordList) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *RecordList) GetRecords() []*Record {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// As with Publish, the call fails if every record fails.
+type PublishBatchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The partition of each record, in the order of the request. Empty if all records have the same partition.
+	Partitions []uint32 `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// The results. The runs of one partition are in order, and together cover the request's records for that partition.
+	Runs []*PublishedRun `protobuf:"bytes,2,rep,name=runs,proto3" json:"runs,omitempty"`
+	// Number of records whose run has an error.
+	Failed uint32 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The Publisher that follows this request's. If it is absent, call InitPublisher. A client that has already sent later requests
+	// takes only `partitions` from it, for requests that it has not sent yet.
+	Publisher     *Publisher `protobuf:"bytes,4,opt,name=publisher,proto3" json:"publisher,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishBatchResponse) Reset() {
+	*x = PublishBatchResponse{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishBatchResponse) ProtoMessage() {}
+
+func (x *PublishBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishBatchResponse.ProtoReflect.Descriptor instead.
+func (*PublishBatchResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PublishBatchResponse) GetPartitions() []uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *PublishBatchResponse) GetRuns() []*PublishedRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *PublishBatchResponse) GetFailed() uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *PublishBatchResponse) GetPublisher() *Publisher {
+	if x != nil {
+		return x.Publisher
+	}
+	return nil
+}
+
+// The common result of records that follow each other among a request's records for one partition.
+type PublishedRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Number of records.
+	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// Offset of the first record. The others follow consecutively. -1 if they failed, or if a retry found them already written and
+	// their offsets are no longer known.
+	BaseOffset int64 `protobuf:"varint,3,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	// Absent if the records are durable. Otherwise as in PublishResult.
+	Error         *Error `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishedRun) Reset() {
+	*x = PublishedRun{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishedRun) ProtoMessage() {}
+
+func (x *PublishedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishedRun.ProtoReflect.Descriptor instead.
+func (*PublishedRun) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PublishedRun) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PublishedRun) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *PublishedRun) GetBaseOffset() int64 {
+	if x != nil {
+		return x.BaseOffset
+	}
+	return 0
+}
+
+func (x *PublishedRun) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+type ConsumeStreamRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required in the first request, and invalid in later ones.
+	Start *ConsumeStreamStart `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	// Up to 10 000 updates, which are applied in order. An update for an assignment that has ended is ignored.
+	Updates []*PartitionUpdate `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"`
+	// Commit the reported progress at once. Otherwise the broker starts a commit within 100 ms, or when the previous one has ended.
+	CommitNow     bool `protobuf:"varint,3,opt,name=commit_now,json=commitNow,proto3" json:"commit_now,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumeStreamRequest) Reset() {
+	*x = ConsumeStreamRequest{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumeStreamRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumeStreamRequest) ProtoMessage() {}
+
+func (x *ConsumeStreamRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumeStreamRequest.ProtoReflect.Descriptor instead.
+func (*ConsumeStreamRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ConsumeStreamRequest) GetStart() *ConsumeStreamStart {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *ConsumeStreamRequest) GetUpdates() []*PartitionUpdate {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
+}
+
+func (x *ConsumeStreamRequest) GetCommitNow() bool {
+	if x != nil {
+		return x.CommitNow
+	}
+	return false
+}
+
+// What a ConsumeStream reads.
+type ConsumeStreamStart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As for Consume, except that `max_records`, `max_uncommitted_bytes`, `max_uncommitted_records` and `report_revocations` are
+	// ignored, and `filter` is UNSUPPORTED. With `allow_renewal`, the broker revokes every partition, and ends the stream once all
+	// are released and committed.
+	Consume *ConsumeRequest `protobuf:"bytes,1,opt,name=consume,proto3" json:"consume,omitempty"`
+	// The window: the broker sends no records while this many delivered bytes are unprocessed, and none of a partition that holds
+	// a quarter of them. One delivery may exceed either limit. Partitions that hold the least are served first.
+	// A batch counts with its stored size until all of it is processed, and a decoded record as its key, value and headers plus
+	// 64 bytes. 64 KiB to 1 GiB. 0 means 16 MiB.
+	WindowBytes uint32 `protobuf:"varint,2,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
+	// The client decodes stored batches with these compressions, which should include COMPRESSION_NONE. The broker decodes all
+	// others. Unknown values are ignored. Empty: the client gets only decoded records.
+	BatchCodecs []Compression `protobuf:"varint,3,rep,packed,name=batch_codecs,json=batchCodecs,proto3,enum=tidemill.v1.Compression" json:"batch_codecs,omitempty"`
+	// Without a group and with exactly one topic: read only these partitions, which must exist. Empty: all.
+	Partitions []uint32 `protobuf:"varint,4,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// Without a group: read each partition up to its end at the start of the stream, and then end with OK. With
+	// ISOLATION_READ_COMMITTED, that end is the last stable offset. Partitions and topics that are added later are not read.
+	UntilEnd bool `protobuf:"varint,5,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
+	// With `until_end`: the ends that an earlier stream has reported, to resume it. They replace those of the same partitions.
+	Ends          []*PartitionOffset `protobuf:"bytes,6,rep,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumeStreamStart) Reset() {
+	*x = ConsumeStreamStart{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumeStreamStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumeStreamStart) ProtoMessage() {}
+
+func (x *ConsumeStreamStart) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumeStreamStart.ProtoReflect.Descriptor instead.
+func (*ConsumeStreamStart) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ConsumeStreamStart) GetConsume() *ConsumeRequest {
+	if x != nil {
+		return x.Consume
+	}
+	return nil
+}
+
+func (x *ConsumeStreamStart) GetWindowBytes() uint32 {
+	if x != nil {
+		return x.WindowBytes
+	}
+	return 0
+}
+
+func (x *ConsumeStreamStart) GetBatchCodecs() []Compression {
+	if x != nil {
+		return x.BatchCodecs
+	}
+	return nil
+}
+
+func (x *ConsumeStreamStart) GetPartitions() []uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *ConsumeStreamStart) GetUntilEnd() bool {
+	if x != nil {
+		return x.UntilEnd
+	}
+	return false
+}
+
+func (x *ConsumeStreamStart) GetEnds() []*PartitionOffset {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+// What the client reports about one assignment. The broker applies the fields in the order of their numbers.
+type PartitionUpdate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment. One that the stream has never issued is INVALID_ARGUMENT.
+	Assignment uint64 `protobuf:"varint,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// Everything before this offset is processed. That frees its room in the window, and with a group it is committed. A value below
+	// an earlier one is ignored. One above every `next_offset` that the assignment has delivered is INVALID_ARGUMENT.
+	Processed *int64 `protobuf:"varint,2,opt,name=processed,proto3,oneof" json:"processed,omitempty"`
+	// How often the handler has failed in this partition since the last update. Failures that come with progress count for the
+	// partition only if `failing` is set, and always count for the member.
+	Failures uint32 `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"`
+	// With `failures`: the text of the last one. The first 1 024 bytes are kept.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// With `failures`: the last one was at the first unprocessed record, so the partition waits for a retry.
+	Failing bool `protobuf:"varint,5,opt,name=failing,proto3" json:"failing,omitempty"`
+	// Changes whether the partition is delivered.
+	Action        PartitionAction `protobuf:"varint,6,opt,name=action,proto3,enum=tidemill.v1.PartitionAction" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionUpdate) Reset() {
+	*x = PartitionUpdate{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionUpdate) ProtoMessage() {}
+
+func (x *PartitionUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionUpdate.ProtoReflect.Descriptor instead.
+func (*PartitionUpdate) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PartitionUpdate) GetAssignment() uint64 {
+	if x != nil {
+		return x.Assignment
+	}
+	return 0
+}
+
+func (x *PartitionUpdate) GetProcessed() int64 {
+	if x != nil && x.Processed != nil {
+		return *x.Processed
+	}
+	return 0
+}
+
+func (x *PartitionUpdate) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *PartitionUpdate) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *PartitionUpdate) GetFailing() bool {
+	if x != nil {
+		return x.Failing
+	}
+	return false
+}
+
+func (x *PartitionUpdate) GetAction() PartitionAction {
+	if x != nil {
+		return x.Action
+	}
+	return PartitionAction_PARTITION_ACTION_UNSPECIFIED
+}
+
+// Smaller than 3 MiB unless a single record or batch is larger. Apply the fields in the order of their numbers. Only `deliveries`
+// wait for the window. The first response comes as soon as the request is accepted, and may be empty.
+type ConsumeStreamResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 1 000 partitions that the stream starts to read. A partition is assigned again only after an earlier response has
+	// reported it as lost, or the client has released it.
+	Assigned []*PartitionAssignment `protobuf:"bytes,1,rep,name=assigned,proto3" json:"assigned,omitempty"`
+	// Records. Those of one assignment are in offset order.
+	Deliveries []*PartitionDelivery `protobuf:"bytes,2,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// With a group: commits that have become durable.
+	Committed []*AssignmentOffset `protobuf:"bytes,3,rep,name=committed,proto3" json:"committed,omitempty"`
+	// Assignments that are moving to another member, and get no more deliveries. Let the running handler finish, drop the other
+	// records, and send PARTITION_ACTION_RELEASE. An assignment is lost after `revoke_timeout_ms` without progress in it.
+	Revoked []uint64 `protobuf:"varint,4,rep,packed,name=revoked,proto3" json:"revoked,omitempty"`
+	// Assignments that have ended without a release: their time has run out, the member was removed, or the topic was deleted.
+	// Drop their records. Their uncommitted progress is repeated by the next member.
+	Lost []uint64 `protobuf:"varint,5,rep,packed,name=lost,proto3" json:"lost,omitempty"`
+	// As in ConsumeResponse.
+	Failures      []*ConsumeFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumeStreamResponse) Reset() {
+	*x = ConsumeStreamResponse{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumeStreamResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumeStreamResponse) ProtoMessage() {}
+
+func (x *ConsumeStreamResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumeStreamResponse.ProtoReflect.Descriptor instead.
+func (*ConsumeStreamResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ConsumeStreamResponse) GetAssigned() []*PartitionAssignment {
+	if x != nil {
+		return x.Assigned
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetDeliveries() []*PartitionDelivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetCommitted() []*AssignmentOffset {
+	if x != nil {
+		return x.Committed
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetRevoked() []uint64 {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetLost() []uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetFailures() []*ConsumeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// One period in which a stream reads a partition.
+type PartitionAssignment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the assignment within this stream. It is never 0, and is not reused.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Name of the topic.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The first offset to read.
+	Offset int64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// With `until_end`: the offset before which reading ends.
+	End *int64 `protobuf:"varint,5,opt,name=end,proto3,oneof" json:"end,omitempty"`
+	// A warning: the topic was deleted and created again, so its offsets start over. It is set once for each such topic.
+	Recreated     bool `protobuf:"varint,6,opt,name=recreated,proto3" json:"recreated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAssignment) Reset() {
+	*x = PartitionAssignment{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAssignment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAssignment) ProtoMessage() {}
+
+func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAssignment.ProtoReflect.Descriptor instead.
+func (*PartitionAssignment) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *PartitionAssignment) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PartitionAssignment) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PartitionAssignment) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PartitionAssignment) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *PartitionAssignment) GetEnd() int64 {
+	if x != nil && x.End != nil {
+		return *x.End
+	}
+	return 0
+}
+
+func (x *PartitionAssignment) GetRecreated() bool {
+	if x != nil {
+		return x.Recreated
+	}
+	return false
+}
+
+// The offsets from `offset` to before `next_offset` of one partition, with about 1 MiB at most unless a single record or batch is
+// larger. It has either `batches` or `records`, or neither if those offsets hold nothing for the client.
+type PartitionDelivery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment.
+	Assignment uint64 `protobuf:"varint,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// How many pauses and back-offs of this assignment the broker had applied. Drop the delivery if the client has sent more.
+	Rewinds uint64 `protobuf:"varint,2,opt,name=rewinds,proto3" json:"rewinds,omitempty"`
+	// The first offset that it covers.
+	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The offset after the last one that it covers. Report it as `processed` once all records are, also if there are none.
+	NextOffset int64 `protobuf:"varint,4,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
+	// Offsets before the records whose own records no longer exist.
+	Gap *Gap `protobuf:"bytes,5,opt,name=gap,proto3" json:"gap,omitempty"`
+	// Stored batches (docs/formats/record-batch.md) whose checksums the broker has verified. Skip their records before `offset` and
+	// from `next_offset` on. There are no control batches, and with ISOLATION_READ_COMMITTED no aborted ones.
+	Batches []*FetchedBatch `protobuf:"bytes,6,rep,name=batches,proto3" json:"batches,omitempty"`
+	// Decoded records, with their offsets.
+	Records       []*Record `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionDelivery) Reset() {
+	*x = PartitionDelivery{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionDelivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionDelivery) ProtoMessage() {}
+
+func (x *PartitionDelivery) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionDelivery.ProtoReflect.Descriptor instead.
+func (*PartitionDelivery) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *PartitionDelivery) GetAssignment() uint64 {
+	if x != nil {
+		return x.Assignment
+	}
+	return 0
+}
+
+func (x *PartitionDelivery) GetRewinds() uint64 {
+	if x != nil {
+		return x.Rewinds
+	}
+	return 0
+}
+
+func (x *PartitionDelivery) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *PartitionDelivery) GetNextOffset() int64 {
+	if x != nil {
+		return x.NextOffset
+	}
+	return 0
+}
+
+func (x *PartitionDelivery) GetGap() *Gap {
+	if x != nil {
+		return x.Gap
+	}
+	return nil
+}
+
+func (x *PartitionDelivery) GetBatches() []*FetchedBatch {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
+func (x *PartitionDelivery) GetRecords() []*Record {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// A position in an assigned partition.
+type AssignmentOffset struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment.
+	Assignment uint64 `protobuf:"varint,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// Offset of the next record to read.
+	Offset        int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AssignmentOffset) Reset() {
+	*x = AssignmentOffset{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AssignmentOffset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AssignmentOffset) ProtoMessage() {}
+
+func (x *AssignmentOffset) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AssignmentOffset.ProtoReflect.Descriptor instead.
+func (*AssignmentOffset) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AssignmentOffset) GetAssignment() uint64 {
+	if x != nil {
+		return x.Assignment
+	}
+	return 0
+}
+
+func (x *AssignmentOffset) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+type PublishDeadLetterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The consumer group that gives the record up, for the header tidemill-origin-queue. It must exist, and must not be a queue.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The record's topic, partition and offset. The broker reads it from there.
+	Record *PartitionOffset `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
+	// Name of an existing topic other than the record's. The copy keeps the key, which selects its partition. The topic's limits and
+	// schema rules apply as for Publish.
+	DeadLetterTopic string `protobuf:"bytes,3,opt,name=dead_letter_topic,json=deadLetterTopic,proto3" json:"dead_letter_topic,omitempty"`
+	// How often the handler was called for the record, for the header tidemill-deliveries.
+	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// The header tidemill-dead-letter-reason is "rejected" if this is set, and otherwise "max-deliveries".
+	Rejected bool `protobuf:"varint,5,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// The handler's last error. The first 1 024 bytes are kept in the header tidemill-last-error.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishDeadLetterRequest) Reset() {
+	*x = PublishDeadLetterRequest{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishDeadLetterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishDeadLetterRequest) ProtoMessage() {}
+
+func (x *PublishDeadLetterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishDeadLetterRequest.ProtoReflect.Descriptor instead.
+func (*PublishDeadLetterRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *PublishDeadLetterRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PublishDeadLetterRequest) GetRecord() *PartitionOffset {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *PublishDeadLetterRequest) GetDeadLetterTopic() string {
+	if x != nil {
+		return x.DeadLetterTopic
+	}
+	return ""
+}
+
+func (x *PublishDeadLetterRequest) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *PublishDeadLetterRequest) GetRejected() bool {
+	if x != nil {
+		return x.Rejected
+	}
+	return false
+}
+
+func (x *PublishDeadLetterRequest) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type PublishDeadLetterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Nothing was written, because retention or compaction has removed the record. Otherwise the copy is durable.
+	Gone          bool `protobuf:"varint,1,opt,name=gone,proto3" json:"gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishDeadLetterResponse) Reset() {
+	*x = PublishDeadLetterResponse{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishDeadLetterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishDeadLetterResponse) ProtoMessage() {}
+
+func (x *PublishDeadLetterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishDeadLetterResponse.ProtoReflect.Descriptor instead.
+func (*PublishDeadLetterResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PublishDeadLetterResponse) GetGone() bool {
+	if x != nil {
+		return x.Gone
+	}
+	return false
+}
+
 var File_tidemill_v1_messages_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_messages_proto_rawDesc = "" +
@@ -1274,7 +2365,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\rPublishResult\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12(\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xfd\x04\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\x9e\x05\n" +
 	"\x0eConsumeRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12/\n" +
@@ -1292,7 +2383,9 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\apattern\x18\f \x01(\tR\apattern\x12-\n" +
 	"\x12report_revocations\x18\r \x01(\bR\x11reportRevocations\x126\n" +
 	"\x17max_uncommitted_records\x18\x0e \x01(\rR\x15maxUncommittedRecords\x12#\n" +
-	"\rallow_renewal\x18\x0f \x01(\bR\fallowRenewal\"\xdd\x01\n" +
+	"\rallow_renewal\x18\x0f \x01(\bR\fallowRenewal\x12\x1f\n" +
+	"\vmember_name\x18\x10 \x01(\tR\n" +
+	"memberName\"\xdd\x01\n" +
 	"\rConsumeFilter\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12A\n" +
 	"\aheaders\x18\x02 \x03(\v2'.tidemill.v1.ConsumeFilter.HeadersEntryR\aheaders\x12\x1d\n" +
@@ -1343,13 +2436,113 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x10RefusedPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12(\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error2\x86\x03\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xd3\x01\n" +
+	"\x13PublishBatchRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\x124\n" +
+	"\tpublisher\x18\x03 \x01(\v2\x16.tidemill.v1.PublisherR\tpublisher\x12!\n" +
+	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12%\n" +
+	"\x0eafter_previous\x18\x05 \x01(\bR\rafterPreviousB\f\n" +
+	"\n" +
+	"_partition\";\n" +
+	"\n" +
+	"RecordList\x12-\n" +
+	"\arecords\x18\x01 \x03(\v2\x13.tidemill.v1.RecordR\arecords\"\xb3\x01\n" +
+	"\x14PublishBatchResponse\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\rR\n" +
+	"partitions\x12-\n" +
+	"\x04runs\x18\x02 \x03(\v2\x19.tidemill.v1.PublishedRunR\x04runs\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\rR\x06failed\x124\n" +
+	"\tpublisher\x18\x04 \x01(\v2\x16.tidemill.v1.PublisherR\tpublisher\"\x8d\x01\n" +
+	"\fPublishedRun\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1f\n" +
+	"\vbase_offset\x18\x03 \x01(\x03R\n" +
+	"baseOffset\x12(\n" +
+	"\x05error\x18\x04 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xa4\x01\n" +
+	"\x14ConsumeStreamRequest\x125\n" +
+	"\x05start\x18\x01 \x01(\v2\x1f.tidemill.v1.ConsumeStreamStartR\x05start\x126\n" +
+	"\aupdates\x18\x02 \x03(\v2\x1c.tidemill.v1.PartitionUpdateR\aupdates\x12\x1d\n" +
+	"\n" +
+	"commit_now\x18\x03 \x01(\bR\tcommitNow\"\x9a\x02\n" +
+	"\x12ConsumeStreamStart\x125\n" +
+	"\aconsume\x18\x01 \x01(\v2\x1b.tidemill.v1.ConsumeRequestR\aconsume\x12!\n" +
+	"\fwindow_bytes\x18\x02 \x01(\rR\vwindowBytes\x12;\n" +
+	"\fbatch_codecs\x18\x03 \x03(\x0e2\x18.tidemill.v1.CompressionR\vbatchCodecs\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x04 \x03(\rR\n" +
+	"partitions\x12\x1b\n" +
+	"\tuntil_end\x18\x05 \x01(\bR\buntilEnd\x120\n" +
+	"\x04ends\x18\x06 \x03(\v2\x1c.tidemill.v1.PartitionOffsetR\x04ends\"\xe4\x01\n" +
+	"\x0fPartitionUpdate\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\x04R\n" +
+	"assignment\x12!\n" +
+	"\tprocessed\x18\x02 \x01(\x03H\x00R\tprocessed\x88\x01\x01\x12\x1a\n" +
+	"\bfailures\x18\x03 \x01(\rR\bfailures\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x18\n" +
+	"\afailing\x18\x05 \x01(\bR\afailing\x124\n" +
+	"\x06action\x18\x06 \x01(\x0e2\x1c.tidemill.v1.PartitionActionR\x06actionB\f\n" +
+	"\n" +
+	"_processed\"\xb9\x02\n" +
+	"\x15ConsumeStreamResponse\x12<\n" +
+	"\bassigned\x18\x01 \x03(\v2 .tidemill.v1.PartitionAssignmentR\bassigned\x12>\n" +
+	"\n" +
+	"deliveries\x18\x02 \x03(\v2\x1e.tidemill.v1.PartitionDeliveryR\n" +
+	"deliveries\x12;\n" +
+	"\tcommitted\x18\x03 \x03(\v2\x1d.tidemill.v1.AssignmentOffsetR\tcommitted\x12\x18\n" +
+	"\arevoked\x18\x04 \x03(\x04R\arevoked\x12\x12\n" +
+	"\x04lost\x18\x05 \x03(\x04R\x04lost\x127\n" +
+	"\bfailures\x18\x06 \x03(\v2\x1b.tidemill.v1.ConsumeFailureR\bfailures\"\xae\x01\n" +
+	"\x13PartitionAssignment\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x15\n" +
+	"\x03end\x18\x05 \x01(\x03H\x00R\x03end\x88\x01\x01\x12\x1c\n" +
+	"\trecreated\x18\x06 \x01(\bR\trecreatedB\x06\n" +
+	"\x04_end\"\x8e\x02\n" +
+	"\x11PartitionDelivery\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\x04R\n" +
+	"assignment\x12\x18\n" +
+	"\arewinds\x18\x02 \x01(\x04R\arewinds\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x1f\n" +
+	"\vnext_offset\x18\x04 \x01(\x03R\n" +
+	"nextOffset\x12\"\n" +
+	"\x03gap\x18\x05 \x01(\v2\x10.tidemill.v1.GapR\x03gap\x123\n" +
+	"\abatches\x18\x06 \x03(\v2\x19.tidemill.v1.FetchedBatchR\abatches\x12-\n" +
+	"\arecords\x18\a \x03(\v2\x13.tidemill.v1.RecordR\arecords\"J\n" +
+	"\x10AssignmentOffset\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\x04R\n" +
+	"assignment\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\"\xe0\x01\n" +
+	"\x18PublishDeadLetterRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x124\n" +
+	"\x06record\x18\x02 \x01(\v2\x1c.tidemill.v1.PartitionOffsetR\x06record\x12*\n" +
+	"\x11dead_letter_topic\x18\x03 \x01(\tR\x0fdeadLetterTopic\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\rR\battempts\x12\x1a\n" +
+	"\brejected\x18\x05 \x01(\bR\brejected\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"/\n" +
+	"\x19PublishDeadLetterResponse\x12\x12\n" +
+	"\x04gone\x18\x01 \x01(\bR\x04gone*\xa9\x01\n" +
+	"\x0fPartitionAction\x12 \n" +
+	"\x1cPARTITION_ACTION_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16PARTITION_ACTION_PAUSE\x10\x01\x12\x1d\n" +
+	"\x19PARTITION_ACTION_BACK_OFF\x10\x02\x12\x1b\n" +
+	"\x17PARTITION_ACTION_RESUME\x10\x03\x12\x1c\n" +
+	"\x18PARTITION_ACTION_RELEASE\x10\x042\x9b\x05\n" +
 	"\bMessages\x12D\n" +
 	"\aPublish\x12\x1b.tidemill.v1.PublishRequest\x1a\x1c.tidemill.v1.PublishResponse\x12F\n" +
 	"\aConsume\x12\x1b.tidemill.v1.ConsumeRequest\x1a\x1c.tidemill.v1.ConsumeResponse0\x01\x12A\n" +
 	"\x06Commit\x12\x1a.tidemill.v1.CommitRequest\x1a\x1b.tidemill.v1.CommitResponse\x12Q\n" +
 	"\x0eCommitProgress\x12\".tidemill.v1.CommitProgressRequest\x1a\x1b.tidemill.v1.CommitResponse\x12V\n" +
-	"\rInitPublisher\x12!.tidemill.v1.InitPublisherRequest\x1a\".tidemill.v1.InitPublisherResponseBI\n" +
+	"\rInitPublisher\x12!.tidemill.v1.InitPublisherRequest\x1a\".tidemill.v1.InitPublisherResponse\x12S\n" +
+	"\fPublishBatch\x12 .tidemill.v1.PublishBatchRequest\x1a!.tidemill.v1.PublishBatchResponse\x12Z\n" +
+	"\rConsumeStream\x12!.tidemill.v1.ConsumeStreamRequest\x1a\".tidemill.v1.ConsumeStreamResponse(\x010\x01\x12b\n" +
+	"\x11PublishDeadLetter\x12%.tidemill.v1.PublishDeadLetterRequest\x1a&.tidemill.v1.PublishDeadLetterResponseBI\n" +
 	"\vtidemill.v1B\rMessagesProtoP\x01Z)tidemill.dev/proto/tidemill/v1;tidemillv1b\x06proto3"
 
 var (
@@ -1364,75 +2557,117 @@ func file_tidemill_v1_messages_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_messages_proto_rawDescData
 }
 
-var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_tidemill_v1_messages_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_tidemill_v1_messages_proto_goTypes = []any{
-	(*InitPublisherRequest)(nil),  // 0: tidemill.v1.InitPublisherRequest
-	(*InitPublisherResponse)(nil), // 1: tidemill.v1.InitPublisherResponse
-	(*PublishRequest)(nil),        // 2: tidemill.v1.PublishRequest
-	(*PublishResponse)(nil),       // 3: tidemill.v1.PublishResponse
-	(*PublishResult)(nil),         // 4: tidemill.v1.PublishResult
-	(*ConsumeRequest)(nil),        // 5: tidemill.v1.ConsumeRequest
-	(*ConsumeFilter)(nil),         // 6: tidemill.v1.ConsumeFilter
-	(*PartitionOffset)(nil),       // 7: tidemill.v1.PartitionOffset
-	(*ConsumeResponse)(nil),       // 8: tidemill.v1.ConsumeResponse
-	(*ConsumeFailure)(nil),        // 9: tidemill.v1.ConsumeFailure
-	(*ConsumedRecord)(nil),        // 10: tidemill.v1.ConsumedRecord
-	(*ConsumedGap)(nil),           // 11: tidemill.v1.ConsumedGap
-	(*CommitRequest)(nil),         // 12: tidemill.v1.CommitRequest
-	(*CommitProgressRequest)(nil), // 13: tidemill.v1.CommitProgressRequest
-	(*CommitResponse)(nil),        // 14: tidemill.v1.CommitResponse
-	(*RefusedPartition)(nil),      // 15: tidemill.v1.RefusedPartition
-	nil,                           // 16: tidemill.v1.ConsumeFilter.HeadersEntry
-	(*Publisher)(nil),             // 17: tidemill.v1.Publisher
-	(*Record)(nil),                // 18: tidemill.v1.Record
-	(*Transaction)(nil),           // 19: tidemill.v1.Transaction
-	(*Error)(nil),                 // 20: tidemill.v1.Error
-	(*StartAt)(nil),               // 21: tidemill.v1.StartAt
-	(Isolation)(0),                // 22: tidemill.v1.Isolation
-	(*Header)(nil),                // 23: tidemill.v1.Header
-	(*Gap)(nil),                   // 24: tidemill.v1.Gap
+	(PartitionAction)(0),              // 0: tidemill.v1.PartitionAction
+	(*InitPublisherRequest)(nil),      // 1: tidemill.v1.InitPublisherRequest
+	(*InitPublisherResponse)(nil),     // 2: tidemill.v1.InitPublisherResponse
+	(*PublishRequest)(nil),            // 3: tidemill.v1.PublishRequest
+	(*PublishResponse)(nil),           // 4: tidemill.v1.PublishResponse
+	(*PublishResult)(nil),             // 5: tidemill.v1.PublishResult
+	(*ConsumeRequest)(nil),            // 6: tidemill.v1.ConsumeRequest
+	(*ConsumeFilter)(nil),             // 7: tidemill.v1.ConsumeFilter
+	(*PartitionOffset)(nil),           // 8: tidemill.v1.PartitionOffset
+	(*ConsumeResponse)(nil),           // 9: tidemill.v1.ConsumeResponse
+	(*ConsumeFailure)(nil),            // 10: tidemill.v1.ConsumeFailure
+	(*ConsumedRecord)(nil),            // 11: tidemill.v1.ConsumedRecord
+	(*ConsumedGap)(nil),               // 12: tidemill.v1.ConsumedGap
+	(*CommitRequest)(nil),             // 13: tidemill.v1.CommitRequest
+	(*CommitProgressRequest)(nil),     // 14: tidemill.v1.CommitProgressRequest
+	(*CommitResponse)(nil),            // 15: tidemill.v1.CommitResponse
+	(*RefusedPartition)(nil),          // 16: tidemill.v1.RefusedPartition
+	(*PublishBatchRequest)(nil),       // 17: tidemill.v1.PublishBatchRequest
+	(*RecordList)(nil),                // 18: tidemill.v1.RecordList
+	(*PublishBatchResponse)(nil),      // 19: tidemill.v1.PublishBatchResponse
+	(*PublishedRun)(nil),              // 20: tidemill.v1.PublishedRun
+	(*ConsumeStreamRequest)(nil),      // 21: tidemill.v1.ConsumeStreamRequest
+	(*ConsumeStreamStart)(nil),        // 22: tidemill.v1.ConsumeStreamStart
+	(*PartitionUpdate)(nil),           // 23: tidemill.v1.PartitionUpdate
+	(*ConsumeStreamResponse)(nil),     // 24: tidemill.v1.ConsumeStreamResponse
+	(*PartitionAssignment)(nil),       // 25: tidemill.v1.PartitionAssignment
+	(*PartitionDelivery)(nil),         // 26: tidemill.v1.PartitionDelivery
+	(*AssignmentOffset)(nil),          // 27: tidemill.v1.AssignmentOffset
+	(*PublishDeadLetterRequest)(nil),  // 28: tidemill.v1.PublishDeadLetterRequest
+	(*PublishDeadLetterResponse)(nil), // 29: tidemill.v1.PublishDeadLetterResponse
+	nil,                               // 30: tidemill.v1.ConsumeFilter.HeadersEntry
+	(*Publisher)(nil),                 // 31: tidemill.v1.Publisher
+	(*Record)(nil),                    // 32: tidemill.v1.Record
+	(*Transaction)(nil),               // 33: tidemill.v1.Transaction
+	(*Error)(nil),                     // 34: tidemill.v1.Error
+	(*StartAt)(nil),                   // 35: tidemill.v1.StartAt
+	(Isolation)(0),                    // 36: tidemill.v1.Isolation
+	(*Header)(nil),                    // 37: tidemill.v1.Header
+	(*Gap)(nil),                       // 38: tidemill.v1.Gap
+	(Compression)(0),                  // 39: tidemill.v1.Compression
+	(*FetchedBatch)(nil),              // 40: tidemill.v1.FetchedBatch
 }
 var file_tidemill_v1_messages_proto_depIdxs = []int32{
-	17, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
-	17, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
-	18, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
-	19, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
-	17, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
-	4,  // 5: tidemill.v1.PublishResponse.results:type_name -> tidemill.v1.PublishResult
-	19, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
-	17, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
-	20, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
-	21, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
-	7,  // 10: tidemill.v1.ConsumeRequest.offsets:type_name -> tidemill.v1.PartitionOffset
-	22, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
-	6,  // 12: tidemill.v1.ConsumeRequest.filter:type_name -> tidemill.v1.ConsumeFilter
-	16, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
-	10, // 14: tidemill.v1.ConsumeResponse.records:type_name -> tidemill.v1.ConsumedRecord
-	11, // 15: tidemill.v1.ConsumeResponse.gaps:type_name -> tidemill.v1.ConsumedGap
-	9,  // 16: tidemill.v1.ConsumeResponse.failures:type_name -> tidemill.v1.ConsumeFailure
-	7,  // 17: tidemill.v1.ConsumeResponse.positions:type_name -> tidemill.v1.PartitionOffset
-	7,  // 18: tidemill.v1.ConsumeResponse.revoked:type_name -> tidemill.v1.PartitionOffset
-	20, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
-	23, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
-	24, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
-	7,  // 22: tidemill.v1.CommitProgressRequest.pending:type_name -> tidemill.v1.PartitionOffset
-	15, // 23: tidemill.v1.CommitResponse.refused:type_name -> tidemill.v1.RefusedPartition
-	20, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
-	2,  // 25: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
-	5,  // 26: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
-	12, // 27: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
-	13, // 28: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
-	0,  // 29: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
-	3,  // 30: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
-	8,  // 31: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
-	14, // 32: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
-	14, // 33: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
-	1,  // 34: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	31, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
+	31, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
+	32, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
+	33, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
+	31, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
+	5,  // 5: tidemill.v1.PublishResponse.results:type_name -> tidemill.v1.PublishResult
+	33, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
+	31, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
+	34, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
+	35, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
+	8,  // 10: tidemill.v1.ConsumeRequest.offsets:type_name -> tidemill.v1.PartitionOffset
+	36, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
+	7,  // 12: tidemill.v1.ConsumeRequest.filter:type_name -> tidemill.v1.ConsumeFilter
+	30, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
+	11, // 14: tidemill.v1.ConsumeResponse.records:type_name -> tidemill.v1.ConsumedRecord
+	12, // 15: tidemill.v1.ConsumeResponse.gaps:type_name -> tidemill.v1.ConsumedGap
+	10, // 16: tidemill.v1.ConsumeResponse.failures:type_name -> tidemill.v1.ConsumeFailure
+	8,  // 17: tidemill.v1.ConsumeResponse.positions:type_name -> tidemill.v1.PartitionOffset
+	8,  // 18: tidemill.v1.ConsumeResponse.revoked:type_name -> tidemill.v1.PartitionOffset
+	34, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
+	37, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
+	38, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
+	8,  // 22: tidemill.v1.CommitProgressRequest.pending:type_name -> tidemill.v1.PartitionOffset
+	16, // 23: tidemill.v1.CommitResponse.refused:type_name -> tidemill.v1.RefusedPartition
+	34, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
+	31, // 25: tidemill.v1.PublishBatchRequest.publisher:type_name -> tidemill.v1.Publisher
+	32, // 26: tidemill.v1.RecordList.records:type_name -> tidemill.v1.Record
+	20, // 27: tidemill.v1.PublishBatchResponse.runs:type_name -> tidemill.v1.PublishedRun
+	31, // 28: tidemill.v1.PublishBatchResponse.publisher:type_name -> tidemill.v1.Publisher
+	34, // 29: tidemill.v1.PublishedRun.error:type_name -> tidemill.v1.Error
+	22, // 30: tidemill.v1.ConsumeStreamRequest.start:type_name -> tidemill.v1.ConsumeStreamStart
+	23, // 31: tidemill.v1.ConsumeStreamRequest.updates:type_name -> tidemill.v1.PartitionUpdate
+	6,  // 32: tidemill.v1.ConsumeStreamStart.consume:type_name -> tidemill.v1.ConsumeRequest
+	39, // 33: tidemill.v1.ConsumeStreamStart.batch_codecs:type_name -> tidemill.v1.Compression
+	8,  // 34: tidemill.v1.ConsumeStreamStart.ends:type_name -> tidemill.v1.PartitionOffset
+	0,  // 35: tidemill.v1.PartitionUpdate.action:type_name -> tidemill.v1.PartitionAction
+	25, // 36: tidemill.v1.ConsumeStreamResponse.assigned:type_name -> tidemill.v1.PartitionAssignment
+	26, // 37: tidemill.v1.ConsumeStreamResponse.deliveries:type_name -> tidemill.v1.PartitionDelivery
+	27, // 38: tidemill.v1.ConsumeStreamResponse.committed:type_name -> tidemill.v1.AssignmentOffset
+	10, // 39: tidemill.v1.ConsumeStreamResponse.failures:type_name -> tidemill.v1.ConsumeFailure
+	38, // 40: tidemill.v1.PartitionDelivery.gap:type_name -> tidemill.v1.Gap
+	40, // 41: tidemill.v1.PartitionDelivery.batches:type_name -> tidemill.v1.FetchedBatch
+	32, // 42: tidemill.v1.PartitionDelivery.records:type_name -> tidemill.v1.Record
+	8,  // 43: tidemill.v1.PublishDeadLetterRequest.record:type_name -> tidemill.v1.PartitionOffset
+	3,  // 44: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
+	6,  // 45: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
+	13, // 46: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
+	14, // 47: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
+	1,  // 48: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
+	17, // 49: tidemill.v1.Messages.PublishBatch:input_type -> tidemill.v1.PublishBatchRequest
+	21, // 50: tidemill.v1.Messages.ConsumeStream:input_type -> tidemill.v1.ConsumeStreamRequest
+	28, // 51: tidemill.v1.Messages.PublishDeadLetter:input_type -> tidemill.v1.PublishDeadLetterRequest
+	4,  // 52: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
+	9,  // 53: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
+	15, // 54: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
+	15, // 55: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
+	2,  // 56: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
+	19, // 57: tidemill.v1.Messages.PublishBatch:output_type -> tidemill.v1.PublishBatchResponse
+	24, // 58: tidemill.v1.Messages.ConsumeStream:output_type -> tidemill.v1.ConsumeStreamResponse
+	29, // 59: tidemill.v1.Messages.PublishDeadLetter:output_type -> tidemill.v1.PublishDeadLetterResponse
+	52, // [52:60] is the sub-list for method output_type
+	44, // [44:52] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_messages_proto_init() }
@@ -1445,18 +2680,22 @@ func file_tidemill_v1_messages_proto_init() {
 	file_tidemill_v1_group_proto_init()
 	file_tidemill_v1_messages_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[10].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[22].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_messages_proto_rawDesc), len(file_tidemill_v1_messages_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   17,
+			NumEnums:      1,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_tidemill_v1_messages_proto_goTypes,
 		DependencyIndexes: file_tidemill_v1_messages_proto_depIdxs,
+		EnumInfos:         file_tidemill_v1_messages_proto_enumTypes,
 		MessageInfos:      file_tidemill_v1_messages_proto_msgTypes,
 	}.Build()
 	File_tidemill_v1_messages_proto = out.File

@@ -21,11 +21,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Messages_Publish_FullMethodName        = "/tidemill.v1.Messages/Publish"
-	Messages_Consume_FullMethodName        = "/tidemill.v1.Messages/Consume"
-	Messages_Commit_FullMethodName         = "/tidemill.v1.Messages/Commit"
-	Messages_CommitProgress_FullMethodName = "/tidemill.v1.Messages/CommitProgress"
-	Messages_InitPublisher_FullMethodName  = "/tidemill.v1.Messages/InitPublisher"
+	Messages_Publish_FullMethodName           = "/tidemill.v1.Messages/Publish"
+	Messages_Consume_FullMethodName           = "/tidemill.v1.Messages/Consume"
+	Messages_Commit_FullMethodName            = "/tidemill.v1.Messages/Commit"
+	Messages_CommitProgress_FullMethodName    = "/tidemill.v1.Messages/CommitProgress"
+	Messages_InitPublisher_FullMethodName     = "/tidemill.v1.Messages/InitPublisher"
+	Messages_PublishBatch_FullMethodName      = "/tidemill.v1.Messages/PublishBatch"
+	Messages_ConsumeStream_FullMethodName     = "/tidemill.v1.Messages/ConsumeStream"
+	Messages_PublishDeadLetter_FullMethodName = "/tidemill.v1.Messages/PublishDeadLetter"
 )
 
 // MessagesClient is the client API for Messages service.
@@ -52,6 +55,19 @@ type MessagesClient interface {
 	CommitProgress(ctx context.Context, in *CommitProgressRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// Returns a Publisher, which lets Publish and Queues.Send be retried without duplicates on any topic or queue.
 	InitPublisher(ctx context.Context, in *InitPublisherRequest, opts ...grpc.CallOption) (*InitPublisherResponse, error)
+	// Like Publish with a Publisher, for high rates: several requests can be in flight, and the response has one result for each
+	// run of records. Both methods route and deduplicate alike, so either can repeat a request of the other.
+	// Brokers before 0.5.0 return UNIMPLEMENTED.
+	PublishBatch(ctx context.Context, in *PublishBatchRequest, opts ...grpc.CallOption) (*PublishBatchResponse, error)
+	// Like Consume, with independent partitions. The client reports its progress in each partition on the stream, and the broker
+	// commits it in the background. To stop, report the last progress and close the sending side: the broker commits, leaves the
+	// group and ends the stream with OK. If that commit fails, the stream ends with its error. Before the broker ends a stream for
+	// any other reason, it tries to commit what was reported. Brokers before 0.5.0 return UNIMPLEMENTED.
+	ConsumeStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ConsumeStreamRequest, ConsumeStreamResponse], error)
+	// Copies a record that a group cannot process to another topic, with the headers of a queue's dead letters. It commits nothing.
+	// A retry can write a second copy, with the same tidemill-message-id. The caller must be allowed to read the group and the
+	// record's topic, and to write to the other topic. Brokers before 0.5.0 return UNIMPLEMENTED.
+	PublishDeadLetter(ctx context.Context, in *PublishDeadLetterRequest, opts ...grpc.CallOption) (*PublishDeadLetterResponse, error)
 }
 
 type messagesClient struct {
@@ -121,6 +137,39 @@ func (c *messagesClient) InitPublisher(ctx context.Context, in *InitPublisherReq
 	return out, nil
 }
 
+func (c *messagesClient) PublishBatch(ctx context.Context, in *PublishBatchRequest, opts ...grpc.CallOption) (*PublishBatchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PublishBatchResponse)
+	err := c.cc.Invoke(ctx, Messages_PublishBatch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *messagesClient) ConsumeStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ConsumeStreamRequest, ConsumeStreamResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[1], Messages_ConsumeStream_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ConsumeStreamRequest, ConsumeStreamResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ConsumeStreamClient = grpc.BidiStreamingClient[ConsumeStreamRequest, ConsumeStreamResponse]
+
+func (c *messagesClient) PublishDeadLetter(ctx context.Context, in *PublishDeadLetterRequest, opts ...grpc.CallOption) (*PublishDeadLetterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PublishDeadLetterResponse)
+	err := c.cc.Invoke(ctx, Messages_PublishDeadLetter_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MessagesServer is the server API for Messages service.
 // All implementations must embed UnimplementedMessagesServer
 // for forward compatibility.
@@ -145,6 +194,19 @@ type MessagesServer interface {
 	CommitProgress(context.Context, *CommitProgressRequest) (*CommitResponse, error)
 	// Returns a Publisher, which lets Publish and Queues.Send be retried without duplicates on any topic or queue.
 	InitPublisher(context.Context, *InitPublisherRequest) (*InitPublisherResponse, error)
+	// Like Publish with a Publisher, for high rates: several requests can be in flight, and the response has one result for each
+	// run of records. Both methods route and deduplicate alike, so either can repeat a request of the other.
+	// Brokers before 0.5.0 return UNIMPLEMENTED.
+	PublishBatch(context.Context, *PublishBatchRequest) (*PublishBatchResponse, error)
+	// Like Consume, with independent partitions. The client reports its progress in each partition on the stream, and the broker
+	// commits it in the background. To stop, report the last progress and close the sending side: the broker commits, leaves the
+	// group and ends the stream with OK. If that commit fails, the stream ends with its error. Before the broker ends a stream for
+	// any other reason, it tries to commit what was reported. Brokers before 0.5.0 return UNIMPLEMENTED.
+	ConsumeStream(grpc.BidiStreamingServer[ConsumeStreamRequest, ConsumeStreamResponse]) error
+	// Copies a record that a group cannot process to another topic, with the headers of a queue's dead letters. It commits nothing.
+	// A retry can write a second copy, with the same tidemill-message-id. The caller must be allowed to read the group and the
+	// record's topic, and to write to the other topic. Brokers before 0.5.0 return UNIMPLEMENTED.
+	PublishDeadLetter(context.Context, *PublishDeadLetterRequest) (*PublishDeadLetterResponse, error)
 	mustEmbedUnimplementedMessagesServer()
 }
 
@@ -169,6 +231,15 @@ func (UnimplementedMessagesServer) CommitProgress(context.Context, *CommitProgre
 }
 func (UnimplementedMessagesServer) InitPublisher(context.Context, *InitPublisherRequest) (*InitPublisherResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method InitPublisher not implemented")
+}
+func (UnimplementedMessagesServer) PublishBatch(context.Context, *PublishBatchRequest) (*PublishBatchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PublishBatch not implemented")
+}
+func (UnimplementedMessagesServer) ConsumeStream(grpc.BidiStreamingServer[ConsumeStreamRequest, ConsumeStreamResponse]) error {
+	return status.Error(codes.Unimplemented, "method ConsumeStream not implemented")
+}
+func (UnimplementedMessagesServer) PublishDeadLetter(context.Context, *PublishDeadLetterRequest) (*PublishDeadLetterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PublishDeadLetter not implemented")
 }
 func (UnimplementedMessagesServer) mustEmbedUnimplementedMessagesServer() {}
 func (UnimplementedMessagesServer) testEmbeddedByValue()                  {}
@@ -274,6 +345,49 @@ func _Messages_InitPublisher_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Messages_PublishBatch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PublishBatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessagesServer).PublishBatch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Messages_PublishBatch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessagesServer).PublishBatch(ctx, req.(*PublishBatchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Messages_ConsumeStream_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).ConsumeStream(&grpc.GenericServerStream[ConsumeStreamRequest, ConsumeStreamResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ConsumeStreamServer = grpc.BidiStreamingServer[ConsumeStreamRequest, ConsumeStreamResponse]
+
+func _Messages_PublishDeadLetter_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PublishDeadLetterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessagesServer).PublishDeadLetter(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Messages_PublishDeadLetter_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessagesServer).PublishDeadLetter(ctx, req.(*PublishDeadLetterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Messages_ServiceDesc is the grpc.ServiceDesc for Messages service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -297,12 +411,26 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "InitPublisher",
 			Handler:    _Messages_InitPublisher_Handler,
 		},
+		{
+			MethodName: "PublishBatch",
+			Handler:    _Messages_PublishBatch_Handler,
+		},
+		{
+			MethodName: "PublishDeadLetter",
+			Handler:    _Messages_PublishDeadLetter_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Consume",
 			Handler:       _Messages_Consume_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "ConsumeStream",
+			Handler:       _Messages_ConsumeStream_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "tidemill/v1/messages.proto",

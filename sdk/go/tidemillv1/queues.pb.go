@@ -432,7 +432,10 @@ type ReceiveStreamRequest struct {
 	LeaseMs *uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
 	// In the first request: when the broker renews the connection, it ends this stream with the subcode CONNECTION_RENEWED. The
 	// leases stay valid. Open a new stream at once.
-	AllowRenewal  bool `protobuf:"varint,4,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
+	AllowRenewal bool `protobuf:"varint,4,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
+	// In the first request: the worker's name in DescribeQueue. It is cut to 128 bytes, and control characters become spaces.
+	// Brokers before 0.5.0 ignore this field.
+	WorkerName    string `protobuf:"bytes,5,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -493,6 +496,13 @@ func (x *ReceiveStreamRequest) GetAllowRenewal() bool {
 		return x.AllowRenewal
 	}
 	return false
+}
+
+func (x *ReceiveStreamRequest) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
+	}
+	return ""
 }
 
 type ReceiveResponse struct {
@@ -908,8 +918,10 @@ type ReleaseRequest struct {
 	// Replaces an absent `delay_ms` if the queue sets no backoff, so that a message that keeps failing lets the others run.
 	// Brokers before 0.5.0 ignore this field.
 	FallbackDelayMs uint64 `protobuf:"varint,6,opt,name=fallback_delay_ms,json=fallbackDelayMs,proto3" json:"fallback_delay_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The worker that DescribeQueue counts the failure for, as in ReceiveStreamRequest. Brokers before 0.5.0 ignore this field.
+	WorkerName    string `protobuf:"bytes,7,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReleaseRequest) Reset() {
@@ -984,6 +996,13 @@ func (x *ReleaseRequest) GetFallbackDelayMs() uint64 {
 	return 0
 }
 
+func (x *ReleaseRequest) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
+	}
+	return ""
+}
+
 type RejectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the queue.
@@ -991,7 +1010,9 @@ type RejectRequest struct {
 	// 1 to 10 000 receipts.
 	Receipts []string `protobuf:"bytes,2,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// Why the messages cannot be processed. The first 1 024 bytes are kept for the dead letter.
-	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// The worker that DescribeQueue counts the failure for, as in ReceiveStreamRequest. Brokers before 0.5.0 ignore this field.
+	WorkerName    string `protobuf:"bytes,4,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1064,13 @@ func (x *RejectRequest) GetReceipts() []string {
 func (x *RejectRequest) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *RejectRequest) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
 	}
 	return ""
 }
@@ -1235,7 +1263,9 @@ type Queue struct {
 	// Who set up its dead-lettering. Absent if it has no dead-letter topic or exchange.
 	Owner *Owner `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Absent if no policy matches it. `settings` has only its own settings.
-	Policies      *AppliedPolicies `protobuf:"bytes,12,opt,name=policies,proto3" json:"policies,omitempty"`
+	Policies *AppliedPolicies `protobuf:"bytes,12,opt,name=policies,proto3" json:"policies,omitempty"`
+	// Only in DescribeQueue. Absent from brokers before 0.5.0.
+	Activity      *QueueActivity `protobuf:"bytes,13,opt,name=activity,proto3" json:"activity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1384,217 @@ func (x *Queue) GetPolicies() *AppliedPolicies {
 	return nil
 }
 
+func (x *Queue) GetActivity() *QueueActivity {
+	if x != nil {
+		return x.Activity
+	}
+	return nil
+}
+
+// How a queue's workers are doing. Brokers keep this only in memory, so a partition's share starts again when its coordinator moves.
+// A failure is a message that a worker of any protocol has rejected, or has released after starting it.
+type QueueActivity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The failures of all workers. Absent if there was none.
+	Failures *HandlerFailures `protobuf:"bytes,1,opt,name=failures,proto3" json:"failures,omitempty"`
+	// Up to 100 named workers that have a stream open, or have reported a failure in the last 10 minutes. Those with the most recent
+	// failures come first, and the others follow by name. Workers with the same name count as one.
+	Workers []*QueueWorker `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
+	// Up to 100 partitions that have a message available, leased or waiting for a backoff, in descending order of `stalled_ms`.
+	Partitions    []*QueuePartitionActivity `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueActivity) Reset() {
+	*x = QueueActivity{}
+	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueActivity) ProtoMessage() {}
+
+func (x *QueueActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
+func (*QueueActivity) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *QueueActivity) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetWorkers() []*QueueWorker {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+func (x *QueueActivity) GetPartitions() []*QueuePartitionActivity {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// A worker that has given its name.
+type QueueWorker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its `worker_name`.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its failures. Absent if there was none.
+	Failures      *HandlerFailures `protobuf:"bytes,2,opt,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueWorker) Reset() {
+	*x = QueueWorker{}
+	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueWorker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueWorker) ProtoMessage() {}
+
+func (x *QueueWorker) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueWorker.ProtoReflect.Descriptor instead.
+func (*QueueWorker) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *QueueWorker) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QueueWorker) GetFailures() *HandlerFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// A partition of a queue that has work to do.
+type QueuePartitionActivity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the topic.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// How long it has had work without a message being acknowledged or becoming a dead letter.
+	StalledMs uint64 `protobuf:"varint,3,opt,name=stalled_ms,json=stalledMs,proto3" json:"stalled_ms,omitempty"`
+	// The failures of the message that has failed most often and is still in the queue. They reveal a message that keeps failing
+	// while others succeed. `count` is its number of deliveries up to the last failure. Absent if there is no such message.
+	WorstMessage *HandlerFailures `protobuf:"bytes,4,opt,name=worst_message,json=worstMessage,proto3" json:"worst_message,omitempty"`
+	// With `worst_message`: that message's offset.
+	WorstOffset   int64 `protobuf:"varint,5,opt,name=worst_offset,json=worstOffset,proto3" json:"worst_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuePartitionActivity) Reset() {
+	*x = QueuePartitionActivity{}
+	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuePartitionActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuePartitionActivity) ProtoMessage() {}
+
+func (x *QueuePartitionActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuePartitionActivity.ProtoReflect.Descriptor instead.
+func (*QueuePartitionActivity) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *QueuePartitionActivity) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *QueuePartitionActivity) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *QueuePartitionActivity) GetStalledMs() uint64 {
+	if x != nil {
+		return x.StalledMs
+	}
+	return 0
+}
+
+func (x *QueuePartitionActivity) GetWorstMessage() *HandlerFailures {
+	if x != nil {
+		return x.WorstMessage
+	}
+	return nil
+}
+
+func (x *QueuePartitionActivity) GetWorstOffset() int64 {
+	if x != nil {
+		return x.WorstOffset
+	}
+	return 0
+}
+
 // Numbers of messages over all partitions of a queue. `accepted` is the sum of available, unread, in_flight, delayed, moving,
 // acknowledged, dead_lettered, redriven, filtered, purged and dropped. The fields from `accepted` on need feature level 11 to be complete.
 type QueueCounts struct {
@@ -1406,7 +1647,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1659,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1672,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueueCounts) GetAvailable() uint64 {
@@ -1607,7 +1848,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1860,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1873,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreateQueueRequest) GetName() string {
@@ -1710,7 +1951,7 @@ type AlterQueueRequest struct {
 
 func (x *AlterQueueRequest) Reset() {
 	*x = AlterQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1963,7 @@ func (x *AlterQueueRequest) String() string {
 func (*AlterQueueRequest) ProtoMessage() {}
 
 func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1976,7 @@ func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterQueueRequest.ProtoReflect.Descriptor instead.
 func (*AlterQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AlterQueueRequest) GetName() string {
@@ -1760,7 +2001,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +2013,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +2026,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{22}
 }
 
 type ListQueuesResponse struct {
@@ -1798,7 +2039,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2051,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2064,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1843,7 +2084,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +2096,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +2109,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DescribeQueueRequest) GetName() string {
@@ -1888,7 +2129,7 @@ type CountConsumersRequest struct {
 
 func (x *CountConsumersRequest) Reset() {
 	*x = CountConsumersRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2141,7 @@ func (x *CountConsumersRequest) String() string {
 func (*CountConsumersRequest) ProtoMessage() {}
 
 func (x *CountConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2154,7 @@ func (x *CountConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountConsumersRequest.ProtoReflect.Descriptor instead.
 func (*CountConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CountConsumersRequest) GetName() string {
@@ -1933,7 +2174,7 @@ type CountConsumersResponse struct {
 
 func (x *CountConsumersResponse) Reset() {
 	*x = CountConsumersResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2186,7 @@ func (x *CountConsumersResponse) String() string {
 func (*CountConsumersResponse) ProtoMessage() {}
 
 func (x *CountConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2199,7 @@ func (x *CountConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountConsumersResponse.ProtoReflect.Descriptor instead.
 func (*CountConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountConsumersResponse) GetConsumers() uint64 {
@@ -1978,7 +2219,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2231,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2244,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PurgeQueueRequest) GetName() string {
@@ -2023,7 +2264,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2276,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2289,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -2072,7 +2313,7 @@ type RedriveQueueRequest struct {
 
 func (x *RedriveQueueRequest) Reset() {
 	*x = RedriveQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2325,7 @@ func (x *RedriveQueueRequest) String() string {
 func (*RedriveQueueRequest) ProtoMessage() {}
 
 func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2338,7 @@ func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueRequest.ProtoReflect.Descriptor instead.
 func (*RedriveQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RedriveQueueRequest) GetName() string {
@@ -2134,7 +2375,7 @@ type RedriveQueueResponse struct {
 
 func (x *RedriveQueueResponse) Reset() {
 	*x = RedriveQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2387,7 @@ func (x *RedriveQueueResponse) String() string {
 func (*RedriveQueueResponse) ProtoMessage() {}
 
 func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2400,7 @@ func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueResponse.ProtoReflect.Descriptor instead.
 func (*RedriveQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RedriveQueueResponse) GetMoved() uint64 {
@@ -2192,7 +2433,7 @@ type PeekMessagesRequest struct {
 
 func (x *PeekMessagesRequest) Reset() {
 	*x = PeekMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2445,7 @@ func (x *PeekMessagesRequest) String() string {
 func (*PeekMessagesRequest) ProtoMessage() {}
 
 func (x *PeekMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2458,7 @@ func (x *PeekMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PeekMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PeekMessagesRequest) GetQueue() string {
@@ -2260,7 +2501,7 @@ type PeekMessagesResponse struct {
 
 func (x *PeekMessagesResponse) Reset() {
 	*x = PeekMessagesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2513,7 @@ func (x *PeekMessagesResponse) String() string {
 func (*PeekMessagesResponse) ProtoMessage() {}
 
 func (x *PeekMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2526,7 @@ func (x *PeekMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PeekMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PeekMessagesResponse) GetMessages() []*PeekedMessage {
@@ -2319,7 +2560,7 @@ type PeekedMessage struct {
 
 func (x *PeekedMessage) Reset() {
 	*x = PeekedMessage{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2572,7 @@ func (x *PeekedMessage) String() string {
 func (*PeekedMessage) ProtoMessage() {}
 
 func (x *PeekedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2585,7 @@ func (x *PeekedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekedMessage.ProtoReflect.Descriptor instead.
 func (*PeekedMessage) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PeekedMessage) GetPosition() string {
@@ -2389,7 +2630,7 @@ type RedriveMessagesRequest struct {
 
 func (x *RedriveMessagesRequest) Reset() {
 	*x = RedriveMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2642,7 @@ func (x *RedriveMessagesRequest) String() string {
 func (*RedriveMessagesRequest) ProtoMessage() {}
 
 func (x *RedriveMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2655,7 @@ func (x *RedriveMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RedriveMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RedriveMessagesRequest) GetQueue() string {
@@ -2450,7 +2691,7 @@ type DeleteMessagesRequest struct {
 
 func (x *DeleteMessagesRequest) Reset() {
 	*x = DeleteMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2703,7 @@ func (x *DeleteMessagesRequest) String() string {
 func (*DeleteMessagesRequest) ProtoMessage() {}
 
 func (x *DeleteMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2716,7 @@ func (x *DeleteMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteMessagesRequest) GetQueue() string {
@@ -2504,7 +2745,7 @@ type ChosenMessagesResponse struct {
 
 func (x *ChosenMessagesResponse) Reset() {
 	*x = ChosenMessagesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +2757,7 @@ func (x *ChosenMessagesResponse) String() string {
 func (*ChosenMessagesResponse) ProtoMessage() {}
 
 func (x *ChosenMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2529,7 +2770,7 @@ func (x *ChosenMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChosenMessagesResponse.ProtoReflect.Descriptor instead.
 func (*ChosenMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChosenMessagesResponse) GetDone() uint32 {
@@ -2561,7 +2802,7 @@ type SkippedMessage struct {
 
 func (x *SkippedMessage) Reset() {
 	*x = SkippedMessage{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2814,7 @@ func (x *SkippedMessage) String() string {
 func (*SkippedMessage) ProtoMessage() {}
 
 func (x *SkippedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2827,7 @@ func (x *SkippedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedMessage.ProtoReflect.Descriptor instead.
 func (*SkippedMessage) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SkippedMessage) GetPosition() string {
@@ -2620,7 +2861,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2873,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2886,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PauseQueueRequest) GetName() string {
@@ -2665,7 +2906,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2918,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2931,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResumeQueueRequest) GetName() string {
@@ -2710,7 +2951,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2963,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2976,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -2753,7 +2994,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +3006,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +3019,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{41}
 }
 
 var File_tidemill_v1_queues_proto protoreflect.FileDescriptor
@@ -2819,12 +3060,14 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\rR\bmaxBytes\x12\x1d\n" +
 	"\n" +
 	"attempt_id\x18\x06 \x01(\tR\tattemptIdB\v\n" +
-	"\t_lease_ms\"\x96\x01\n" +
+	"\t_lease_ms\"\xb7\x01\n" +
 	"\x14ReceiveStreamRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
 	"\x06credit\x18\x02 \x01(\rR\x06credit\x12\x1e\n" +
 	"\blease_ms\x18\x03 \x01(\rH\x00R\aleaseMs\x88\x01\x01\x12#\n" +
-	"\rallow_renewal\x18\x04 \x01(\bR\fallowRenewalB\v\n" +
+	"\rallow_renewal\x18\x04 \x01(\bR\fallowRenewal\x12\x1f\n" +
+	"\vworker_name\x18\x05 \x01(\tR\n" +
+	"workerNameB\v\n" +
 	"\t_lease_ms\"\xc2\x01\n" +
 	"\x0fReceiveResponse\x125\n" +
 	"\bmessages\x18\x01 \x03(\v2\x19.tidemill.v1.QueueMessageR\bmessages\x12\x19\n" +
@@ -2866,7 +3109,7 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x05error\x18\a \x01(\tR\x05error\"F\n" +
 	"\x12AcknowledgeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
-	"\breceipts\x18\x02 \x03(\tR\breceipts\"\xd2\x01\n" +
+	"\breceipts\x18\x02 \x03(\tR\breceipts\"\xf3\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x1e\n" +
@@ -2874,12 +3117,16 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1f\n" +
 	"\vnot_started\x18\x05 \x01(\bR\n" +
 	"notStarted\x12*\n" +
-	"\x11fallback_delay_ms\x18\x06 \x01(\x04R\x0ffallbackDelayMsB\v\n" +
-	"\t_delay_ms\"W\n" +
+	"\x11fallback_delay_ms\x18\x06 \x01(\x04R\x0ffallbackDelayMs\x12\x1f\n" +
+	"\vworker_name\x18\a \x01(\tR\n" +
+	"workerNameB\v\n" +
+	"\t_delay_ms\"x\n" +
 	"\rRejectRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"n\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1f\n" +
+	"\vworker_name\x18\x04 \x01(\tR\n" +
+	"workerName\"n\n" +
 	"\rExtendRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x1e\n" +
@@ -2889,7 +3136,7 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\arefused\x18\x01 \x03(\v2\x1b.tidemill.v1.RefusedReceiptR\arefused\"P\n" +
 	"\x0eRefusedReceipt\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xfe\x03\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xb6\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04fifo\x18\x02 \x01(\bR\x04fifo\x12\x16\n" +
@@ -2905,10 +3152,27 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x06paused\x18\n" +
 	" \x01(\bR\x06paused\x12(\n" +
 	"\x05owner\x18\v \x01(\v2\x12.tidemill.v1.OwnerR\x05owner\x128\n" +
-	"\bpolicies\x18\f \x01(\v2\x1c.tidemill.v1.AppliedPoliciesR\bpolicies\x1a;\n" +
+	"\bpolicies\x18\f \x01(\v2\x1c.tidemill.v1.AppliedPoliciesR\bpolicies\x126\n" +
+	"\bactivity\x18\r \x01(\v2\x1a.tidemill.v1.QueueActivityR\bactivity\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x01\n" +
+	"\rQueueActivity\x128\n" +
+	"\bfailures\x18\x01 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x122\n" +
+	"\aworkers\x18\x02 \x03(\v2\x18.tidemill.v1.QueueWorkerR\aworkers\x12C\n" +
+	"\n" +
+	"partitions\x18\x03 \x03(\v2#.tidemill.v1.QueuePartitionActivityR\n" +
+	"partitions\"[\n" +
+	"\vQueueWorker\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x128\n" +
+	"\bfailures\x18\x02 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\"\xd1\x01\n" +
+	"\x16QueuePartitionActivity\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1d\n" +
+	"\n" +
+	"stalled_ms\x18\x03 \x01(\x04R\tstalledMs\x12A\n" +
+	"\rworst_message\x18\x04 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\fworstMessage\x12!\n" +
+	"\fworst_offset\x18\x05 \x01(\x03R\vworstOffset\"\xe1\x05\n" +
 	"\vQueueCounts\x12\x1c\n" +
 	"\tavailable\x18\x01 \x01(\x04R\tavailable\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x18\n" +
@@ -3053,7 +3317,7 @@ func file_tidemill_v1_queues_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_queues_proto_rawDescData
 }
 
-var file_tidemill_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_tidemill_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_tidemill_v1_queues_proto_goTypes = []any{
 	(*SendRequest)(nil),            // 0: tidemill.v1.SendRequest
 	(*OutgoingMessage)(nil),        // 1: tidemill.v1.OutgoingMessage
@@ -3071,111 +3335,121 @@ var file_tidemill_v1_queues_proto_goTypes = []any{
 	(*SettleResponse)(nil),         // 13: tidemill.v1.SettleResponse
 	(*RefusedReceipt)(nil),         // 14: tidemill.v1.RefusedReceipt
 	(*Queue)(nil),                  // 15: tidemill.v1.Queue
-	(*QueueCounts)(nil),            // 16: tidemill.v1.QueueCounts
-	(*CreateQueueRequest)(nil),     // 17: tidemill.v1.CreateQueueRequest
-	(*AlterQueueRequest)(nil),      // 18: tidemill.v1.AlterQueueRequest
-	(*ListQueuesRequest)(nil),      // 19: tidemill.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),     // 20: tidemill.v1.ListQueuesResponse
-	(*DescribeQueueRequest)(nil),   // 21: tidemill.v1.DescribeQueueRequest
-	(*CountConsumersRequest)(nil),  // 22: tidemill.v1.CountConsumersRequest
-	(*CountConsumersResponse)(nil), // 23: tidemill.v1.CountConsumersResponse
-	(*PurgeQueueRequest)(nil),      // 24: tidemill.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),     // 25: tidemill.v1.PurgeQueueResponse
-	(*RedriveQueueRequest)(nil),    // 26: tidemill.v1.RedriveQueueRequest
-	(*RedriveQueueResponse)(nil),   // 27: tidemill.v1.RedriveQueueResponse
-	(*PeekMessagesRequest)(nil),    // 28: tidemill.v1.PeekMessagesRequest
-	(*PeekMessagesResponse)(nil),   // 29: tidemill.v1.PeekMessagesResponse
-	(*PeekedMessage)(nil),          // 30: tidemill.v1.PeekedMessage
-	(*RedriveMessagesRequest)(nil), // 31: tidemill.v1.RedriveMessagesRequest
-	(*DeleteMessagesRequest)(nil),  // 32: tidemill.v1.DeleteMessagesRequest
-	(*ChosenMessagesResponse)(nil), // 33: tidemill.v1.ChosenMessagesResponse
-	(*SkippedMessage)(nil),         // 34: tidemill.v1.SkippedMessage
-	(*PauseQueueRequest)(nil),      // 35: tidemill.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),     // 36: tidemill.v1.ResumeQueueRequest
-	(*DeleteQueueRequest)(nil),     // 37: tidemill.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),    // 38: tidemill.v1.DeleteQueueResponse
-	nil,                            // 39: tidemill.v1.Queue.SettingsEntry
-	nil,                            // 40: tidemill.v1.CreateQueueRequest.SettingsEntry
-	nil,                            // 41: tidemill.v1.CreateQueueRequest.TopicConfigEntry
-	nil,                            // 42: tidemill.v1.AlterQueueRequest.SettingsEntry
-	(*Publisher)(nil),              // 43: tidemill.v1.Publisher
-	(*Header)(nil),                 // 44: tidemill.v1.Header
-	(*Error)(nil),                  // 45: tidemill.v1.Error
-	(*Owner)(nil),                  // 46: tidemill.v1.Owner
-	(*AppliedPolicies)(nil),        // 47: tidemill.v1.AppliedPolicies
-	(*StartAt)(nil),                // 48: tidemill.v1.StartAt
-	(IfExists)(0),                  // 49: tidemill.v1.IfExists
+	(*QueueActivity)(nil),          // 16: tidemill.v1.QueueActivity
+	(*QueueWorker)(nil),            // 17: tidemill.v1.QueueWorker
+	(*QueuePartitionActivity)(nil), // 18: tidemill.v1.QueuePartitionActivity
+	(*QueueCounts)(nil),            // 19: tidemill.v1.QueueCounts
+	(*CreateQueueRequest)(nil),     // 20: tidemill.v1.CreateQueueRequest
+	(*AlterQueueRequest)(nil),      // 21: tidemill.v1.AlterQueueRequest
+	(*ListQueuesRequest)(nil),      // 22: tidemill.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),     // 23: tidemill.v1.ListQueuesResponse
+	(*DescribeQueueRequest)(nil),   // 24: tidemill.v1.DescribeQueueRequest
+	(*CountConsumersRequest)(nil),  // 25: tidemill.v1.CountConsumersRequest
+	(*CountConsumersResponse)(nil), // 26: tidemill.v1.CountConsumersResponse
+	(*PurgeQueueRequest)(nil),      // 27: tidemill.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),     // 28: tidemill.v1.PurgeQueueResponse
+	(*RedriveQueueRequest)(nil),    // 29: tidemill.v1.RedriveQueueRequest
+	(*RedriveQueueResponse)(nil),   // 30: tidemill.v1.RedriveQueueResponse
+	(*PeekMessagesRequest)(nil),    // 31: tidemill.v1.PeekMessagesRequest
+	(*PeekMessagesResponse)(nil),   // 32: tidemill.v1.PeekMessagesResponse
+	(*PeekedMessage)(nil),          // 33: tidemill.v1.PeekedMessage
+	(*RedriveMessagesRequest)(nil), // 34: tidemill.v1.RedriveMessagesRequest
+	(*DeleteMessagesRequest)(nil),  // 35: tidemill.v1.DeleteMessagesRequest
+	(*ChosenMessagesResponse)(nil), // 36: tidemill.v1.ChosenMessagesResponse
+	(*SkippedMessage)(nil),         // 37: tidemill.v1.SkippedMessage
+	(*PauseQueueRequest)(nil),      // 38: tidemill.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),     // 39: tidemill.v1.ResumeQueueRequest
+	(*DeleteQueueRequest)(nil),     // 40: tidemill.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),    // 41: tidemill.v1.DeleteQueueResponse
+	nil,                            // 42: tidemill.v1.Queue.SettingsEntry
+	nil,                            // 43: tidemill.v1.CreateQueueRequest.SettingsEntry
+	nil,                            // 44: tidemill.v1.CreateQueueRequest.TopicConfigEntry
+	nil,                            // 45: tidemill.v1.AlterQueueRequest.SettingsEntry
+	(*Publisher)(nil),              // 46: tidemill.v1.Publisher
+	(*Header)(nil),                 // 47: tidemill.v1.Header
+	(*Error)(nil),                  // 48: tidemill.v1.Error
+	(*Owner)(nil),                  // 49: tidemill.v1.Owner
+	(*AppliedPolicies)(nil),        // 50: tidemill.v1.AppliedPolicies
+	(*HandlerFailures)(nil),        // 51: tidemill.v1.HandlerFailures
+	(*StartAt)(nil),                // 52: tidemill.v1.StartAt
+	(IfExists)(0),                  // 53: tidemill.v1.IfExists
 }
 var file_tidemill_v1_queues_proto_depIdxs = []int32{
 	1,  // 0: tidemill.v1.SendRequest.messages:type_name -> tidemill.v1.OutgoingMessage
-	43, // 1: tidemill.v1.SendRequest.publisher:type_name -> tidemill.v1.Publisher
-	44, // 2: tidemill.v1.OutgoingMessage.headers:type_name -> tidemill.v1.Header
+	46, // 1: tidemill.v1.SendRequest.publisher:type_name -> tidemill.v1.Publisher
+	47, // 2: tidemill.v1.OutgoingMessage.headers:type_name -> tidemill.v1.Header
 	3,  // 3: tidemill.v1.SendResponse.results:type_name -> tidemill.v1.SendResult
-	43, // 4: tidemill.v1.SendResponse.publisher:type_name -> tidemill.v1.Publisher
-	45, // 5: tidemill.v1.SendResult.error:type_name -> tidemill.v1.Error
+	46, // 4: tidemill.v1.SendResponse.publisher:type_name -> tidemill.v1.Publisher
+	48, // 5: tidemill.v1.SendResult.error:type_name -> tidemill.v1.Error
 	7,  // 6: tidemill.v1.ReceiveResponse.messages:type_name -> tidemill.v1.QueueMessage
-	44, // 7: tidemill.v1.QueueMessage.headers:type_name -> tidemill.v1.Header
+	47, // 7: tidemill.v1.QueueMessage.headers:type_name -> tidemill.v1.Header
 	8,  // 8: tidemill.v1.QueueMessage.dead_letter:type_name -> tidemill.v1.DeadLetter
 	14, // 9: tidemill.v1.SettleResponse.refused:type_name -> tidemill.v1.RefusedReceipt
-	45, // 10: tidemill.v1.RefusedReceipt.error:type_name -> tidemill.v1.Error
-	39, // 11: tidemill.v1.Queue.settings:type_name -> tidemill.v1.Queue.SettingsEntry
-	16, // 12: tidemill.v1.Queue.counts:type_name -> tidemill.v1.QueueCounts
-	46, // 13: tidemill.v1.Queue.owner:type_name -> tidemill.v1.Owner
-	47, // 14: tidemill.v1.Queue.policies:type_name -> tidemill.v1.AppliedPolicies
-	40, // 15: tidemill.v1.CreateQueueRequest.settings:type_name -> tidemill.v1.CreateQueueRequest.SettingsEntry
-	41, // 16: tidemill.v1.CreateQueueRequest.topic_config:type_name -> tidemill.v1.CreateQueueRequest.TopicConfigEntry
-	48, // 17: tidemill.v1.CreateQueueRequest.start_at:type_name -> tidemill.v1.StartAt
-	49, // 18: tidemill.v1.CreateQueueRequest.if_exists:type_name -> tidemill.v1.IfExists
-	42, // 19: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
-	15, // 20: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
-	30, // 21: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
-	7,  // 22: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
-	34, // 23: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
-	0,  // 24: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
-	4,  // 25: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
-	5,  // 26: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
-	9,  // 27: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
-	10, // 28: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
-	11, // 29: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
-	12, // 30: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
-	17, // 31: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
-	18, // 32: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
-	19, // 33: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
-	21, // 34: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
-	22, // 35: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
-	24, // 36: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
-	26, // 37: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
-	28, // 38: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
-	31, // 39: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
-	32, // 40: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
-	35, // 41: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
-	36, // 42: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
-	37, // 43: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
-	2,  // 44: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
-	6,  // 45: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
-	6,  // 46: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
-	13, // 47: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
-	13, // 48: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
-	13, // 49: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
-	13, // 50: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
-	15, // 51: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
-	15, // 52: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
-	20, // 53: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
-	15, // 54: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
-	23, // 55: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
-	25, // 56: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
-	27, // 57: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
-	29, // 58: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
-	33, // 59: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	33, // 60: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	15, // 61: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
-	15, // 62: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
-	38, // 63: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
-	44, // [44:64] is the sub-list for method output_type
-	24, // [24:44] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	48, // 10: tidemill.v1.RefusedReceipt.error:type_name -> tidemill.v1.Error
+	42, // 11: tidemill.v1.Queue.settings:type_name -> tidemill.v1.Queue.SettingsEntry
+	19, // 12: tidemill.v1.Queue.counts:type_name -> tidemill.v1.QueueCounts
+	49, // 13: tidemill.v1.Queue.owner:type_name -> tidemill.v1.Owner
+	50, // 14: tidemill.v1.Queue.policies:type_name -> tidemill.v1.AppliedPolicies
+	16, // 15: tidemill.v1.Queue.activity:type_name -> tidemill.v1.QueueActivity
+	51, // 16: tidemill.v1.QueueActivity.failures:type_name -> tidemill.v1.HandlerFailures
+	17, // 17: tidemill.v1.QueueActivity.workers:type_name -> tidemill.v1.QueueWorker
+	18, // 18: tidemill.v1.QueueActivity.partitions:type_name -> tidemill.v1.QueuePartitionActivity
+	51, // 19: tidemill.v1.QueueWorker.failures:type_name -> tidemill.v1.HandlerFailures
+	51, // 20: tidemill.v1.QueuePartitionActivity.worst_message:type_name -> tidemill.v1.HandlerFailures
+	43, // 21: tidemill.v1.CreateQueueRequest.settings:type_name -> tidemill.v1.CreateQueueRequest.SettingsEntry
+	44, // 22: tidemill.v1.CreateQueueRequest.topic_config:type_name -> tidemill.v1.CreateQueueRequest.TopicConfigEntry
+	52, // 23: tidemill.v1.CreateQueueRequest.start_at:type_name -> tidemill.v1.StartAt
+	53, // 24: tidemill.v1.CreateQueueRequest.if_exists:type_name -> tidemill.v1.IfExists
+	45, // 25: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
+	15, // 26: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
+	33, // 27: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
+	7,  // 28: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
+	37, // 29: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
+	0,  // 30: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
+	4,  // 31: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
+	5,  // 32: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
+	9,  // 33: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
+	10, // 34: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
+	11, // 35: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
+	12, // 36: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
+	20, // 37: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
+	21, // 38: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
+	22, // 39: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
+	24, // 40: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
+	25, // 41: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
+	27, // 42: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
+	29, // 43: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
+	31, // 44: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
+	34, // 45: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
+	35, // 46: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
+	38, // 47: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
+	39, // 48: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
+	40, // 49: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
+	2,  // 50: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
+	6,  // 51: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
+	6,  // 52: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
+	13, // 53: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
+	13, // 54: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
+	13, // 55: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
+	13, // 56: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
+	15, // 57: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
+	15, // 58: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
+	23, // 59: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
+	15, // 60: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
+	26, // 61: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
+	28, // 62: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
+	30, // 63: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
+	32, // 64: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
+	36, // 65: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	36, // 66: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	15, // 67: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
+	15, // 68: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
+	41, // 69: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
+	50, // [50:70] is the sub-list for method output_type
+	30, // [30:50] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_queues_proto_init() }
@@ -3191,15 +3465,15 @@ func file_tidemill_v1_queues_proto_init() {
 	file_tidemill_v1_queues_proto_msgTypes[7].OneofWrappers = []any{}
 	file_tidemill_v1_queues_proto_msgTypes[10].OneofWrappers = []any{}
 	file_tidemill_v1_queues_proto_msgTypes[12].OneofWrappers = []any{}
-	file_tidemill_v1_queues_proto_msgTypes[16].OneofWrappers = []any{}
-	file_tidemill_v1_queues_proto_msgTypes[27].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[19].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_queues_proto_rawDesc), len(file_tidemill_v1_queues_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
