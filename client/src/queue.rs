@@ -312,7 +312,7 @@ impl Queues {
                     release(v1::ReleaseRequest { queue, receipts, not_started: true, ..Default::default() })
                 }
                 Settlement::Reject { error } => {
-                    let request = v1::RejectRequest { queue, receipts, error };
+                    let request = v1::RejectRequest { queue, receipts, error, ..Default::default() };
                     self.client.call_patiently(&what, rpc!(queues.reject(request)))
                 }
                 Settlement::Extend(lease) => {

@@ -165,7 +165,8 @@ impl QueueModel {
 
     fn receive(&self, w: &mut World, max: usize, attempt: u64) -> Vec<Grant> {
         w.seen.receives += 1;
-        let (request, now) = (GrantRequest { max, lease_ms: LEASE_MS, attempt }, w.now());
+        let (request, now) =
+            (GrantRequest { max, lease_ms: LEASE_MS, attempt, spread_groups: false }, w.now());
         let grants = w.store.queue_mut(&name()).map(|queue| queue.receive(request, &self.options(), now));
         if self.store_grants {
             w.commit();

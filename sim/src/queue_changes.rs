@@ -146,7 +146,8 @@ impl World {
 
     /// Returns the offset that was acknowledged.
     fn work(&mut self, succeeds: bool) -> Option<u64> {
-        let (request, now) = (GrantRequest { max: 1, lease_ms: TTL_MS, attempt: 1 }, self.now());
+        let (request, now) =
+            (GrantRequest { max: 1, lease_ms: TTL_MS, attempt: 1, spread_groups: false }, self.now());
         let (_, grant) = self.store.queue_mut(&name())?.receive(request, &self.options, now).pop()?;
         self.seen.sent.get_mut(usize::try_from(grant.offset).ok()?)?.deliveries += 1;
         let release = Action::Release { delay_ms: None, error: None, not_started: false };

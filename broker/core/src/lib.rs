@@ -104,7 +104,7 @@ pub use policies::Policies;
 pub use produce::{PendingWrite, WriteGroup, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,
-    ShareGroups, Streams, TemporaryQueues, UnsentLeases,
+    ShareGroups, Streams, TemporaryQueues, UnsentLeases, WorkerPresence,
 };
 pub use quorum::CurrentSession;
 pub use schemas::Schemas;

@@ -42,6 +42,7 @@ fn unimplemented<T>() -> Reply<T> {
 #[tonic::async_trait]
 impl Messages for Errors {
     type ConsumeStream = tokio_stream::Empty<Result<v1::ConsumeResponse, Status>>;
+    type ConsumeStreamStream = tokio_stream::Empty<Result<v1::ConsumeStreamResponse, Status>>;
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {
         Err(status_named(&String::from_utf8_lossy(&request.get_ref().token)))
@@ -55,11 +56,29 @@ impl Messages for Errors {
         unimplemented()
     }
 
+    async fn consume_stream(
+        &self,
+        _: Request<tonic::Streaming<v1::ConsumeStreamRequest>>,
+    ) -> Reply<Self::ConsumeStreamStream> {
+        unimplemented()
+    }
+
     async fn init_publisher(&self, _: Request<v1::InitPublisherRequest>) -> Reply<v1::InitPublisherResponse> {
         unimplemented()
     }
 
     async fn publish(&self, _: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
+        unimplemented()
+    }
+
+    async fn publish_batch(&self, _: Request<v1::PublishBatchRequest>) -> Reply<v1::PublishBatchResponse> {
+        unimplemented()
+    }
+
+    async fn publish_dead_letter(
+        &self,
+        _: Request<v1::PublishDeadLetterRequest>,
+    ) -> Reply<v1::PublishDeadLetterResponse> {
         unimplemented()
     }
 }

@@ -53,6 +53,7 @@ pub struct Coordinator {
     /// See [`Self::member_changes`].
     pub(crate) member_changes: u64,
     pub(crate) guards: crate::ops::Guards,
+    pub(crate) reports: crate::ops::Reports,
 }
 
 impl Coordinator {
@@ -295,6 +296,7 @@ impl Coordinator {
         let mut dirty = Dirty::default();
         with(group, &mut dirty);
         crate::settle::settle(group, &self.topics, self.settings.rules, now, &mut dirty);
+        self.reports.retain(name, &group.state);
         dirty.effects(name, group)
     }
 

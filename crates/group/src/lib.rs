@@ -37,8 +37,9 @@ pub use model::{
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use ops::{Enrolment, NO_TOPICS, NotCopied, Poll, PollAction, StreamId};
-pub use report::{HandlerFailures, HandlerReport, PartitionReport};
+pub use report::{HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };
+pub use tidemill_types::HandlerFailures;
 pub use topics::{MAX_PARTITIONS, TopicEntry, TopicPattern, Topics, scoped_pattern, unscoped_pattern};

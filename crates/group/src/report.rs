@@ -1,17 +1,9 @@
 //! What a member reports about its handler. It is never stored.
 
-use tidemill_types::PartitionId;
+use tidemill_types::{HandlerFailures, PartitionId};
 
-/// Failures of an application's handler.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HandlerFailures {
-    /// Number of failures.
-    pub count: u64,
-    /// The text of the last one.
-    pub last_error: String,
-    /// When the last one was reported, in milliseconds since the Unix epoch.
-    pub last_ms: i64,
-}
+/// The most partitions in a [`HandlerReport`].
+pub const MAX_REPORTED_PARTITIONS: usize = 1_000;
 
 /// A partition that a member does not advance.
 #[derive(Clone, Debug, PartialEq, Eq)]

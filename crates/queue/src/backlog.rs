@@ -350,28 +350,36 @@ impl Backlog {
     }
 
     /// The next `max` messages of the top priority, each with its group. A group is taken up to its first message that
-    /// cannot be delivered. At most `max_new` of them were never leased.
-    pub(crate) fn next(&self, max: usize, max_new: usize) -> Vec<(u64, u64)> {
+    /// cannot be delivered, and with `spread` only up to an equal share. At most `max_new` of them were never leased.
+    pub(crate) fn next(&self, max: usize, max_new: usize, spread: bool) -> Vec<(u64, u64)> {
         let Some((priority, ready)) =
             self.top_priority(max_new == 0).and_then(|p| self.ready.get_key_value(&p))
         else {
             return Vec::new();
         };
         let retries = (max_new == 0).then(|| ready & &self.delivered);
-        let ready = within(retries.as_ref().unwrap_or(ready), self.withheld_before..u64::MAX);
+        let ready = || within(retries.as_ref().unwrap_or(ready), self.withheld_before..u64::MAX);
         let mut new = 0;
         let fits = |(offset, _): &(u64, u64)| {
             new += usize::from(max_new < max && !self.delivered.contains(*offset));
             new <= max_new
         };
         let Some(groups) = &self.groups else {
-            return ready.take(max).map(|o| (o, 0)).take_while(fits).collect();
+            return ready().take(max).map(|o| (o, 0)).take_while(fits).collect();
         };
-        let heads = self.retries.merge(*priority, self.withheld_before, ready);
-        let of_group = heads.filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
+        let heads = || self.retries.merge(*priority, self.withheld_before, ready());
+        let mut sharing = if spread { heads().take(max).count() } else { 0 };
+        let mut next = Vec::new();
+        for (id, offsets) in heads().filter_map(|head| groups.of_head(head)) {
+            let share = (max - next.len()).div_ceil(sharing.max(1));
             let live = offsets.iter().filter(|offset| self.live.contains(*offset));
-            live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o)).map(move |o| (o, id))
-        });
-        of_group.take(max).take_while(fits).collect()
+            let free = live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o));
+            next.extend(free.take(share).map(|o| (o, id)));
+            sharing = sharing.saturating_sub(1);
+            if next.len() == max {
+                break;
+            }
+        }
+        next.into_iter().take_while(fits).collect()
     }
 }

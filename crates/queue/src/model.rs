@@ -80,6 +80,9 @@ pub struct GrantRequest {
     pub lease_ms: u64,
     /// Identifies the request, so that a retry finds its leases.
     pub attempt: u64,
+    /// Takes messages of as many FIFO groups as possible, for a worker that handles groups in parallel. Otherwise it takes one
+    /// group after the other, and a few long groups use up the request.
+    pub spread_groups: bool,
 }
 
 /// A leased message.

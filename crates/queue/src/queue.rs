@@ -82,6 +82,7 @@ impl Queue {
         }
         while grants.len() < request.max {
             let served = self.served;
+            let sharing = if request.spread_groups { self.ready_fifo_partitions(options) } else { 0 };
             let Some((id, partition)) = self.next_partition(options) else { break };
             let alone = partition.next_goes_alone(options);
             if alone && !grants.is_empty() {
@@ -89,13 +90,17 @@ impl Queue {
                 self.served = served;
                 break;
             }
-            let rest = GrantRequest { max: request.max - grants.len(), ..request };
+            let rest = GrantRequest { max: (request.max - grants.len()).div_ceil(sharing.max(1)), ..request };
             grants.extend(partition.grant(rest, options, now).into_iter().map(|grant| (id, grant)));
             if alone && !grants.is_empty() {
                 break;
             }
         }
         grants
+    }
+
+    fn ready_fifo_partitions(&self, options: &Options) -> usize {
+        self.partitions.values().filter(|p| p.is_fifo() && p.next_priority(options).is_some()).count()
     }
 
     pub(crate) fn next_partition(&mut self, options: &Options) -> Option<(PartitionId, &mut PartitionQueue)> {

@@ -17,6 +17,7 @@ mod filter;
 pub mod generation;
 pub mod group;
 mod group_encoding;
+mod handler;
 pub mod hold;
 pub mod ids;
 pub mod ledger;
@@ -63,6 +64,7 @@ pub use group::{
     Assignor, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, QUEUE_STATE_TOPIC, StartAt,
     StaticAssignment,
 };
+pub use handler::HandlerFailures;
 pub use ids::{
     BookieId, ClusterId, EntryId, Epoch, FragmentSeq, Incarnation, LedgerId, MemberId, Offset, PartitionId,
     RequestId, Revision, SessionId, TopicId, Version,

@@ -107,6 +107,12 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
+/// The name that a client gives itself, cut to `max_bytes` and with a space for each control character.
+#[must_use]
+pub fn label(text: &str, max_bytes: usize) -> String {
+    text[..text.floor_char_boundary(max_bytes)].replace(char::is_control, " ")
+}
+
 /// A client's text, shortened, escaped and quoted for a message.
 #[must_use]
 pub fn quoted(text: &str) -> String {
@@ -131,6 +137,11 @@ mod tests {
         assert_eq!(decode(&little[..5]), Err(DecodeError::InvalidUtf16));
         assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(DecodeError::Utf32));
         assert_eq!(decode(b"a\nb\xf6"), Err(DecodeError::InvalidUtf8 { line: 2 }));
+    }
+
+    #[test]
+    fn a_label_is_short_and_on_one_line() {
+        assert_eq!(label("a\n\x1b€€", 7), "a  €");
     }
 
     #[test]

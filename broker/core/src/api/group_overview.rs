@@ -1,6 +1,6 @@
 //! A consumer group as any broker can show it.
 
-use super::GroupDescription;
+use super::{GroupDescription, HandlerFailures};
 
 /// The members and the lag of a group.
 #[derive(Clone, Debug)]
@@ -24,6 +24,8 @@ pub struct MemberOverview {
     pub instance: Option<String>,
     /// The number of partitions that it holds.
     pub partitions: usize,
+    /// The failures that it has reported since it joined.
+    pub failures: Option<HandlerFailures>,
 }
 
 /// A group's progress in one partition.
@@ -41,15 +43,22 @@ pub struct PartitionOverview {
     pub lag: Option<i64>,
     /// The ID of the member that holds it.
     pub member: Option<String>,
+    /// How long it has had lag without a change of the committed offset. `None` if that is unknown.
+    pub stalled_ms: Option<u64>,
+    /// The failures that its member has reported since it last advanced.
+    pub failures: Option<HandlerFailures>,
+    /// Whether the application has paused it.
+    pub paused: bool,
 }
 
 impl From<GroupDescription> for GroupOverview {
-    fn from(group: GroupDescription) -> Self {
+    fn from(mut group: GroupDescription) -> Self {
         let members = group.state.members.into_iter().map(|(id, m)| MemberOverview {
             id: id.to_string(),
             client: m.client,
             instance: m.instance,
             partitions: m.assigned.len(),
+            failures: group.failures.remove(&id),
         });
         let partitions = group.partitions.into_iter().map(|p| PartitionOverview {
             topic: p.topic,
@@ -58,6 +67,9 @@ impl From<GroupDescription> for GroupOverview {
             end: p.log.map(|(_, end)| end.0),
             lag: p.lag,
             member: p.member.map(|id| id.to_string()),
+            stalled_ms: p.stalled_ms,
+            failures: p.failures,
+            paused: p.paused,
         });
         Self {
             owner: group.listing.summary.claim.map(|claim| claim.owner),

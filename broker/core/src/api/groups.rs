@@ -1,8 +1,11 @@
 //! Consumer groups and their offsets.
 
+use std::collections::BTreeMap;
+
 use tidemill_group::{Committed, GroupState, Heartbeat, Join, Leave, MemberId, Summary};
 use tidemill_types::{Claim, Epoch, GroupConfig, GroupName, Offset, PartitionId, TopicId, TopicName};
 
+use super::HandlerFailures;
 use crate::error::RequestError;
 
 /// A partition as a client names it.
@@ -100,6 +103,8 @@ pub struct GroupDescription {
     pub state: GroupState,
     /// Every partition that it has committed, is assigned, or declares.
     pub partitions: Vec<PartitionProgress>,
+    /// The failures of each member that has reported any since it joined.
+    pub failures: BTreeMap<MemberId, HandlerFailures>,
 }
 
 /// How far a group has read one partition.
@@ -117,6 +122,12 @@ pub struct PartitionProgress {
     pub lag: Option<i64>,
     /// The member that holds the partition.
     pub member: Option<MemberId>,
+    /// How long it has had lag without a change of the committed offset; `None` if the owner did not respond.
+    pub stalled_ms: Option<u64>,
+    /// The failures that its member has reported since it last advanced.
+    pub failures: Option<HandlerFailures>,
+    /// Whether the application has paused it.
+    pub paused: bool,
 }
 
 /// Where a reset moves offsets.

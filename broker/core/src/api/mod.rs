@@ -22,6 +22,7 @@ mod mirrors;
 mod offload;
 pub mod policies;
 mod produce;
+mod progress;
 mod publisher;
 mod queue;
 mod redrive;
@@ -44,6 +45,6 @@ pub use tidemill_partition_log::OffsetSpec;
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
     existing::*, fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*,
-    mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, publisher::*, queue::*,
-    redrive::*, share::*, statistics::*, stream::*, transactions::*, users::*,
+    mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, progress::*, publisher::*,
+    queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, users::*,
 };

@@ -185,6 +185,8 @@ pub struct ReceiveRequest {
     pub lease: Option<Duration>,
     /// A request that repeats this ID gets the same messages and receipts while their leases last, and renews them.
     pub attempt_id: Option<String>,
+    /// Takes messages of as many FIFO groups as possible, instead of one group after the other.
+    pub spread_groups: bool,
 }
 
 /// The response to a [`ReceiveRequest`].
@@ -299,4 +301,6 @@ pub struct SettleRequest {
     pub visibility_rules: bool,
     /// The delay of a failed message if neither its release nor the queue names one.
     pub fallback_delay: Option<Duration>,
+    /// The name of the worker that failures are counted for, or empty.
+    pub worker: String,
 }

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use tidemill_group::{GroupError, GroupState, MemberId, Summary};
+use tidemill_group::{GroupError, GroupState, Summary};
 use tidemill_types::{GroupName, PartitionId, StartAt};
 
-use super::{Groups, find::group_error, lag::partition_lag, machine::GroupMachine};
+use super::{Groups, find::group_error, lag::partition_lag, machine::GroupMachine, readers::Readers};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{GroupDescription, PartitionProgress},
@@ -28,19 +28,22 @@ impl Groups {
             let name = group.clone();
             let read = move |m: &GroupMachine| {
                 let g = m.groups.describe(&name)?;
-                Some((g.state.clone(), g.is_settled(), g.assignor(), m.tracked_partitions(&name, &g.state)))
+                let (tracked, reports) = (m.tracked_partitions(&name, &g.state), m.groups.reports(&name));
+                Some((g.state.clone(), g.is_settled(), g.assignor(), tracked, reports))
             };
             let found = self.coordinator(group, ctx.deadline).await?.query(ctx.deadline, read).await?;
-            let ((mut state, settled, assignor, mut tracked), start_at) = match found {
+            let ((mut state, settled, assignor, mut tracked, mut reports), start_at) = match found {
                 Some(found) => (found, self.start_of(group)),
                 // The mirror may lag, so only the quorum can say that there is no such group.
                 None => match self.group_config(ctx, group).await? {
-                    Some(g) => {
-                        ((GroupState::default(), true, g.config.assignor, BTreeSet::new()), g.config.start_at)
-                    }
+                    Some(g) => (
+                        (GroupState::default(), true, g.config.assignor, BTreeSet::new(), BTreeMap::new()),
+                        g.config.start_at,
+                    ),
                     None => return Err(group_error(group, &GroupError::UnknownGroup)),
                 },
             };
+            self.redact_errors(ctx, group, &tracked, &mut reports);
             self.redact_group(ctx, &mut state);
             tracked.retain(|p| self.metadata.shows_topic(ctx, p.topic));
             let summary = Summary {
@@ -52,36 +55,39 @@ impl Groups {
                 assignor,
                 claim: state.declared.claim.clone(),
             };
-            let partitions = self.progress(ctx, &state, tracked, start_at).await;
-            Ok(GroupDescription { listing: self.listing(summary), state, partitions })
+            let failures = reports
+                .iter_mut()
+                .filter_map(|(id, report)| Some((id.clone(), report.failures.take()?)))
+                .collect();
+            let partitions = self.progress(ctx, group, Readers::of(&state, reports), tracked, start_at).await;
+            Ok(GroupDescription { listing: self.listing(summary), state, partitions, failures })
         })
     }
 
     async fn progress(
         &self,
         ctx: &RequestContext,
-        state: &GroupState,
+        group: &GroupName,
+        readers: Readers<'_>,
         tracked: BTreeSet<PartitionId>,
         start_at: Option<StartAt>,
     ) -> Vec<PartitionProgress> {
-        let mut holders: BTreeMap<PartitionId, &MemberId> = BTreeMap::new();
-        for (id, member) in &state.members {
-            holders.extend(member.assigned.keys().chain(member.revoking.keys()).map(|p| (*p, id)));
-        }
         let (ids, topics): (Vec<PartitionId>, Vec<String>) =
             tracked.into_iter().filter_map(|p| Some((p, self.metadata.live_topic_name(p.topic)?))).unzip();
         let ranges = self.reads.partition_ranges(ctx, &ids).await;
         let one = |((id, topic), range): ((PartitionId, String), Result<_, RequestError>)| {
-            let (committed, log) = (state.offsets.get(&id).cloned(), range.ok());
-            let offset = committed.as_ref().map(|c| c.offset);
-            let lag = log.map(|range| partition_lag(offset, start_at, range));
+            let (sample, log, report) = (readers.sample(id), range.ok(), readers.reports.get(&id));
+            let lag = log.map(|range| partition_lag(sample.committed, start_at, range));
             PartitionProgress {
                 id,
                 topic,
-                committed,
+                committed: readers.state.offsets.get(&id).cloned(),
                 log,
                 lag,
-                member: holders.get(&id).map(|m| (*m).clone()),
+                member: readers.holders.get(&id).map(|m| (*m).clone()),
+                stalled_ms: lag.map(|lag| self.stalls.lock().observe(group, id, sample, lag).total_ms),
+                failures: report.and_then(|report| report.failures.clone()),
+                paused: report.is_some_and(|report| report.paused),
             }
         };
         ids.into_iter().zip(topics).zip(ranges).map(one).collect()

@@ -1,18 +1,19 @@
 //! What a caller may subscribe to, and what it sees of a group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_group::{
-    Assignment, GroupState, Heartbeat, Member, NO_TOPICS, scoped_pattern, unscoped_pattern,
+    Assignment, GroupState, HandlerReport, Heartbeat, Member, MemberId, NO_TOPICS, scoped_pattern,
+    unscoped_pattern,
 };
 use tidemill_types::{
-    GroupName, TopicName,
+    GroupName, PartitionId, TopicName,
     user::{Grant, ResourceKind},
 };
 
 use super::{Groups, find::group_error};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe},
+    access::{Permission, RequestContext, Resource, authorize, may_describe, permits},
     error::RequestError,
 };
 
@@ -83,10 +84,61 @@ impl Groups {
         member.revoking.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
     }
 
+    /// Removes the texts of errors unless the caller may read the group and all its topics, because they can quote records.
+    pub(super) fn redact_errors(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        partitions: &BTreeSet<PartitionId>,
+        reports: &mut BTreeMap<MemberId, HandlerReport>,
+    ) {
+        if reports.is_empty() {
+            return;
+        }
+        let topics: BTreeSet<_> = partitions.iter().map(|p| p.topic).collect();
+        let mut names = topics.into_iter().filter_map(|id| self.metadata.topic_name_of(id));
+        if permits(ctx, Permission::Read, Resource::Group(group.as_str()))
+            && names.all(|name| permits(ctx, Permission::Read, Resource::Topic(&name)))
+        {
+            return;
+        }
+        for HandlerReport { failures, partitions } in reports.values_mut() {
+            for failures in partitions.iter_mut().map(|p| &mut p.failures).chain([failures]).flatten() {
+                failures.last_error.clear();
+            }
+        }
+    }
+
     /// As [`Self::redact_members`].
     pub(super) fn redact_group(&self, ctx: &RequestContext, state: &mut GroupState) {
         self.redact_members(ctx, state.members.values_mut().collect());
         state.offsets.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
         state.declared.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_group::{HandlerFailures, PartitionReport};
+    use tidemill_types::TopicId;
+
+    use super::*;
+    use crate::{access::test_users::granted, groups::test_support::parts, node::test_support::system};
+
+    #[tokio::test]
+    async fn only_a_reader_of_the_group_sees_the_texts_of_errors() {
+        let report = |text: &str| {
+            let failures = Some(HandlerFailures::new(3, text, 1));
+            let id = PartitionId { topic: TopicId(1), index: 0 };
+            let partitions = vec![PartitionReport { id, failures: failures.clone(), paused: false }];
+            BTreeMap::from([(MemberId::from("m"), HandlerReport { failures, partitions })])
+        };
+        let (groups, name) = (parts().groups, GroupName::new("g").unwrap());
+        for (grant, shown) in [("read:group:g", "secret"), ("describe:group:g", "")] {
+            let ctx = RequestContext { principal: granted(&[grant]).await, ..system() };
+            let mut reports = report("secret");
+            groups.redact_errors(&ctx, &name, &BTreeSet::new(), &mut reports);
+            assert_eq!(reports, report(shown), "{grant}");
+        }
     }
 }

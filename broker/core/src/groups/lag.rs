@@ -1,4 +1,4 @@
-//! Consumer group lag, and the metric that exports it for each group, topic and partition.
+//! Consumer group lag, and the metrics that export it for each group, topic and partition, and the stall of each group.
 //!
 //! `group-lag-series` limits the number of series. Groups are taken in order of name, so that the choice is stable, and the
 //! partitions that are left out are counted.
@@ -12,8 +12,8 @@ use std::{
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt, TopicId};
 
-use super::{Groups, machine::GroupMachine};
-use crate::{access::RequestContext, deadline::Deadline, metrics::lag::LagLabels};
+use super::{Groups, machine::GroupMachine, readers::Readers, stalls::Sample};
+use crate::{access::RequestContext, api::StuckApplication, deadline::Deadline, metrics::lag::LagLabels};
 
 /// How often the metric is updated.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -35,11 +35,12 @@ pub(crate) async fn watch(groups: Arc<Groups>) {
 }
 
 async fn update(groups: &Groups) {
+    groups.stalls.lock().prune();
     let most = usize::try_from(groups.node.config().group_lag_series).unwrap_or(usize::MAX);
     if most == 0 {
         return;
     }
-    let mut committed: BTreeMap<Key, Option<i64>> = BTreeMap::new();
+    let mut committed: BTreeMap<Key, Sample> = BTreeMap::new();
     let mut omitted = 0;
     for (_, handle) in groups.coordinators.all().into_iter().filter(|(_, h)| h.is_serving()) {
         let found = handle.query(Deadline::within(TIMEOUT), move |m| first_offsets(m, most)).await;
@@ -53,12 +54,13 @@ async fn update(groups: &Groups) {
         }
     }
     let ranges = groups.log_ranges(committed.keys().map(|(_, p)| *p).collect(), TIMEOUT).await;
+    update_stalls(groups, &committed, &ranges);
     let mut sums = BTreeMap::<_, Option<u64>>::new();
     let mut by_partition = PartitionLags::new();
     // The limit may have cut off some partitions of the last group.
     let partial = committed.keys().next_back().filter(|_| omitted > 0).map(|(group, _)| group);
-    for ((group, p), offset) in committed.iter().filter(|((group, _), _)| Some(group) != partial) {
-        let lag = ranges.get(p).map(|range| partition_lag(*offset, groups.start_of(group), *range));
+    for ((group, p), sample) in committed.iter().filter(|((group, _), _)| Some(group) != partial) {
+        let lag = ranges.get(p).map(|range| partition_lag(sample.committed, groups.start_of(group), *range));
         let sum = sums.entry((group.clone(), Some(p.topic))).or_insert(Some(0));
         *sum = sum.zip(lag).map(|(sum, lag)| sum + lag.unsigned_abs());
         by_partition.entry(group.clone()).or_default().extend(lag.map(|lag| (*p, lag.unsigned_abs())));
@@ -69,17 +71,46 @@ async fn update(groups: &Groups) {
     }
     *groups.latest_lags.lock() = sums.into_iter().filter_map(|(key, sum)| Some((key, sum?))).collect();
     // A partition whose owner did not respond has no series: a wrong figure is worse than none.
-    let series = committed.into_iter().filter_map(|((group, p), offset)| {
+    let series = committed.into_iter().filter_map(|((group, p), sample)| {
         let (range, topic) = (ranges.get(&p)?, groups.metadata.topic_name_of(p.topic)?);
         Some((
             LagLabels { group: group.to_string(), topic, partition: p.index },
-            partition_lag(offset, groups.start_of(&group), *range),
+            partition_lag(sample.committed, groups.start_of(&group), *range),
         ))
     });
     groups.node.metrics().lag.replace(series.collect(), omitted);
 }
 
+fn update_stalls(
+    groups: &Groups,
+    samples: &BTreeMap<Key, Sample>,
+    ranges: &BTreeMap<PartitionId, (Offset, Offset)>,
+) {
+    // The longest stall and the most failures among each group's partitions.
+    let mut worst = BTreeMap::<&GroupName, (u64, u64)>::new();
+    for ((group, p), sample) in samples {
+        let Some(range) = ranges.get(p) else { continue };
+        let lag = partition_lag(sample.committed, groups.start_of(group), *range);
+        let stalled = groups.stalls.lock().observe(group, *p, *sample, lag);
+        let (stuck_ms, failures) = worst.entry(group).or_default();
+        *stuck_ms = stalled.stuck_ms.max(*stuck_ms);
+        *failures = if sample.is_read { sample.failures.max(*failures) } else { *failures };
+    }
+    let (mut stuck, mut seconds) = (Vec::new(), BTreeMap::new());
+    for (group, (stuck_ms, failures)) in worst {
+        stuck.extend(StuckApplication::of(group.as_str(), false, stuck_ms, failures));
+        seconds.insert(group.to_string(), (stuck_ms / 1_000).cast_signed());
+    }
+    *groups.stuck.lock() = stuck;
+    groups.node.metrics().lag.replace_stalls(seconds);
+}
+
 impl Groups {
+    /// The groups here that were stuck at the last update of the metric.
+    pub(crate) fn stuck(&self) -> Vec<StuckApplication> {
+        self.stuck.lock().clone()
+    }
+
     /// The start and the end of each of these partitions whose owner responds in time.
     pub(super) async fn log_ranges(
         &self,
@@ -129,13 +160,18 @@ fn lag(committed: i64, start: i64, end: i64) -> i64 {
     (offsets - given_up * OFFSETS_GIVEN_UP).max(0)
 }
 
-/// The first `most` tracked partitions in order of group, each with its committed offset, and how many more there are.
-fn first_offsets(machine: &GroupMachine, most: usize) -> (Vec<(Key, Option<i64>)>, usize) {
-    let mut all = machine.groups.states().flat_map(|(name, state)| {
-        let committed = |p| ((name.clone(), p), state.offsets.get(&p).map(|c| c.offset));
-        machine.tracked_partitions(name, state).into_iter().map(committed)
-    });
-    (all.by_ref().take(most).collect(), all.count())
+/// The first `most` tracked partitions in order of group, each with its state, and how many more there are.
+fn first_offsets(machine: &GroupMachine, most: usize) -> (Vec<(Key, Sample)>, usize) {
+    let (mut first, mut more) = (Vec::new(), 0);
+    for (name, state) in machine.groups.states() {
+        let (tracked, room) = (machine.tracked_partitions(name, state), most - first.len());
+        more += tracked.len().saturating_sub(room);
+        if room > 0 {
+            let readers = Readers::of(state, machine.groups.reports(name));
+            first.extend(tracked.into_iter().take(room).map(|p| ((name.clone(), p), readers.sample(p))));
+        }
+    }
+    (first, more)
 }
 
 #[cfg(test)]

@@ -19,10 +19,12 @@ mod machine;
 pub(crate) mod members;
 mod memory;
 mod positions;
+mod readers;
 mod records;
 mod reset;
 mod routed;
 mod staging;
+mod stalls;
 mod subscribe;
 #[cfg(test)]
 pub(crate) mod test_support;
@@ -37,8 +39,8 @@ use tidemill_types::GroupName;
 pub(crate) use self::find::OFFSETS;
 use self::machine::GroupMachine;
 use crate::{
-    common::Common, coordinator::handle::Coordinators, fetch::Reads, listeners::Directory,
-    metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+    api::StuckApplication, common::Common, coordinator::handle::Coordinators, fetch::Reads,
+    listeners::Directory, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
 };
 
 /// Consumer groups: their members, their committed offsets and their coordinators on this broker.
@@ -55,6 +57,9 @@ pub struct Groups {
     latest_lags: Mutex<lag::TopicLags>,
     /// The lags at the last two updates of the metric, the older ones first.
     partition_lags: Mutex<[lag::PartitionLags; 2]>,
+    stalls: Mutex<stalls::Stalls>,
+    /// The groups that were stuck at the last update of the metric.
+    stuck: Mutex<Vec<StuckApplication>>,
 }
 
 impl Groups {
@@ -69,6 +74,8 @@ impl Groups {
             restoring: Mutex::new(restoring),
             latest_lags: Mutex::default(),
             partition_lags: Mutex::default(),
+            stalls: Mutex::default(),
+            stuck: Mutex::default(),
             node,
             metadata,
             listeners,

@@ -21,6 +21,11 @@ pub(crate) struct LagLabels {
     pub(crate) partition: u32,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct GroupLabel {
+    group: String,
+}
+
 declare_metrics! {
     /// The metrics. Clones share the values.
     pub(crate) struct LagMetrics {
@@ -28,7 +33,10 @@ declare_metrics! {
             "Records between a group's committed offset and the end of the partition";
         omitted: Gauge => "group_lag_omitted",
             "Group partitions left out of the lag metric because of the series limit";
+        stalled: Family<GroupLabel, Gauge<i64, AtomicI64>> => "group_stalled" in Seconds,
+            "Longest time for which a member has made no progress in a partition that has lag and is not paused";
         exported: Arc<Mutex<BTreeSet<LagLabels>>>;
+        stalled_groups: Arc<Mutex<BTreeSet<String>>>;
     }
 }
 
@@ -44,6 +52,18 @@ impl LagMetrics {
         }
         *exported = now.into_keys().collect();
         self.omitted.set(i64::try_from(omitted).unwrap_or(i64::MAX));
+    }
+
+    /// Replaces the stalls of all groups, in seconds.
+    pub(crate) fn replace_stalls(&self, now: BTreeMap<String, i64>) {
+        let mut exported = self.stalled_groups.lock();
+        for gone in exported.iter().filter(|group| !now.contains_key(*group)) {
+            self.stalled.remove(&GroupLabel { group: gone.clone() });
+        }
+        for (group, seconds) in &now {
+            self.stalled.get_or_create(&GroupLabel { group: group.clone() }).set(*seconds);
+        }
+        *exported = now.into_keys().collect();
     }
 }
 
@@ -78,5 +98,10 @@ mod tests {
         let second = text(&r);
         assert!(second.contains(r#"group_lag{group="a",topic="t",partition="0"} 1"#), "{second}");
         assert!(!second.contains(r#"group="b"#), "{second}");
+
+        m.replace_stalls(BTreeMap::from([("a".to_owned(), 45)]));
+        assert!(text(&r).contains(r#"group_stalled_seconds{group="a"} 45"#), "{}", text(&r));
+        m.replace_stalls(BTreeMap::new());
+        assert!(!text(&r).contains("group_stalled_seconds{"), "{}", text(&r));
     }
 }

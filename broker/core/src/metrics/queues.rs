@@ -11,7 +11,7 @@ use prometheus_client::{
 };
 use tidemill_types::{GroupName, usage::Usage};
 
-use crate::api::QueueAccounts;
+use crate::api::{QueueAccounts, StuckApplication};
 
 /// Each queue in the metrics counts as this many series against `group-lag-series`.
 const SERIES: u32 = 9;
@@ -23,6 +23,15 @@ pub(crate) struct Counted {
     pub(crate) consumers: usize,
     /// A length limit that is nearly used up, if the queue refuses messages at it.
     pub(crate) near_limit: Option<Usage>,
+    /// The start of the longest stall among the partitions in which a worker has received a message.
+    pub(crate) stalled_since_ms: Option<i64>,
+    /// The failures of the message that has failed most often. It is 0 while the queue is paused.
+    pub(crate) worst_failures: u64,
+}
+
+/// The milliseconds since a time, or 0 without one.
+fn elapsed_ms(since_ms: Option<i64>, now_ms: i64) -> u64 {
+    since_ms.map_or(0, |since_ms| now_ms.max(since_ms).abs_diff(since_ms))
 }
 
 /// The counts of the queues that this broker coordinates. Their series are built at each scrape. Clones share them.
@@ -124,6 +133,19 @@ impl QueueSeries {
         }
     }
 
+    /// The queues that are stuck at this time.
+    pub(crate) fn stuck(&self, now_ms: i64) -> Vec<StuckApplication> {
+        let of = |(name, c): (&GroupName, &Counted)| {
+            StuckApplication::of(
+                name.as_str(),
+                true,
+                elapsed_ms(c.stalled_since_ms, now_ms),
+                c.worst_failures,
+            )
+        };
+        self.0.lock().queues.iter().filter_map(of).collect()
+    }
+
     /// Sets the time at which ages are measured, and the limit on the number of series.
     pub(crate) fn refresh(&self, now_ms: i64, max_series: u32) {
         let mut exported = self.0.lock();
@@ -153,7 +175,7 @@ impl Collector for QueueSeries {
         }
         let mut encode =
             |name: &str, help: &str, kind: MetricType, label: Option<&str>, values: Values<'_>| {
-                let unit = (name == "queue_oldest_message").then_some(&Unit::Seconds);
+                let unit = matches!(name, "queue_oldest_message" | "queue_stalled").then_some(&Unit::Seconds);
                 let mut family = encoder.encode_descriptor(name, help, unit, kind)?;
                 for (queue, counted) in &queues {
                     for (detail, value) in values(counted) {
@@ -169,15 +191,27 @@ impl Collector for QueueSeries {
                 }
                 Ok(())
             };
-        let age = |c: &Counted| {
-            let age_ms =
-                c.accounts.stats.oldest_ms.map_or(0, |oldest_ms| now_ms.max(oldest_ms).abs_diff(oldest_ms));
-            vec![("", age_ms / 1_000)]
-        };
+        let age = |c: &Counted| vec![("", elapsed_ms(c.accounts.stats.oldest_ms, now_ms) / 1_000)];
+        let stalled = |c: &Counted| vec![("", elapsed_ms(c.stalled_since_ms, now_ms) / 1_000)];
+        let worst = |c: &Counted| vec![("", c.worst_failures)];
         let consumers = |c: &Counted| vec![("", c.consumers as u64)];
         let accepted = |c: &Counted| vec![("", c.accounts.tally.accepted)];
         encode("queue_messages", "Messages in a queue, by state.", Gauge, Some("state"), &states)?;
         encode("queue_oldest_message", "Age of a queue's oldest message.", Gauge, None, &age)?;
+        encode(
+            "queue_stalled",
+            "Longest time for which workers have finished no message of a partition.",
+            Gauge,
+            None,
+            &stalled,
+        )?;
+        encode(
+            "queue_worst_message_failures",
+            "Failures of the message that has failed most often.",
+            Gauge,
+            None,
+            &worst,
+        )?;
         encode("queue_consumers", "Consumers that a queue pushes messages to.", Gauge, None, &consumers)?;
         encode("queue_accepted", "Messages that have entered a queue.", Counter, None, &accepted)?;
         encode(
@@ -207,7 +241,7 @@ mod tests {
     fn the_first_queues_have_series_and_their_messages_age_without_an_update() {
         let (metrics, queues) = (Metrics::new(), QueueMetrics::default());
         metrics.register("broker", &[], |registry| queues.fill(registry));
-        let mut counted = Counted::default();
+        let mut counted = Counted { stalled_since_ms: Some(5_000), worst_failures: 4, ..Counted::default() };
         counted.accounts.stats.oldest_ms = Some(1_000);
         counted.accounts.tally.expired = 3;
         for name in ["b", "a"] {
@@ -218,10 +252,13 @@ mod tests {
         for line in [
             "tidemill_broker_queues 2",
             "tidemill_broker_queue_oldest_message_seconds{queue=\"a\"} 7",
+            "tidemill_broker_queue_stalled_seconds{queue=\"a\"} 3",
+            "tidemill_broker_queue_worst_message_failures{queue=\"a\"} 4",
             "tidemill_broker_queue_dropped_total{queue=\"a\",reason=\"expired\"} 3",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing in {text}");
         }
         assert!(!text.contains("queue=\"b\""), "{text}");
+        assert_eq!([64_999, 65_000].map(|now_ms| queues.series.stuck(now_ms).len()), [0, 2]);
     }
 }

@@ -9,6 +9,8 @@ pub(super) const DEFAULT_BYTES: u32 = 3 << 20;
 pub(super) const MAX_BYTES: u32 = 16 << 20;
 /// How long a link's poll waits for messages. It is long, because an idle consumer costs one request in this time.
 pub(super) const LINK_WAIT: Duration = Duration::from_mins(4);
+/// How often the stream of a named worker tells the coordinator that it is still open.
+pub(super) const STREAM_NOTE_INTERVAL: Duration = Duration::from_mins(1);
 /// The longest attempt ID, deduplication ID and idempotency key.
 const MAX_ID_BYTES: usize = 128;
 

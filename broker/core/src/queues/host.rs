@@ -58,6 +58,7 @@ impl Upkeep<'_> {
         }
         queues.sends().sweep();
         queues.mover().sweep();
+        queues.coordinator().sweep_workers();
         queues.share_groups().sweep();
         queues.machines().reports().sweep();
         if self.changed_at.elapsed() < CLEANUP {

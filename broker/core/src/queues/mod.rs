@@ -55,7 +55,7 @@ pub use self::{
     calls::QueueCalls,
     catalog::Catalog,
     configs::GroupConfigs,
-    consume::{Consumers, QueueChannel, UnsentLeases},
+    consume::{Consumers, QueueChannel, UnsentLeases, WorkerPresence},
     parts::Queues,
     sends::Sends,
     share::ShareGroups,

@@ -9,9 +9,10 @@ use super::{
     calls::requests::{
         Account, AcquireShare, Admit, Append, AwaitChange, Browse, CatchUp, CloseMove, CopyProgress,
         CopyStarts, CountRefused, DeleteChosen, DeleteTemporary, Describe, FindKeys, Forget, GiveBack,
-        GroupUsage, Inspect, LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge,
-        PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare, Receive, Redrive, RedriveChosen,
-        ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, UpdateLink, WriteMove,
+        GroupUsage, Inspect, LocalHandler, Measure, Needed, NoteStream, OpenShare, OtherHandlers, Peek,
+        PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare, ReadWork, Receive,
+        Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, TakeNotices,
+        UpdateLink, WriteMove,
     },
     coordinator::maintain::PurgeScope,
     machines::reports::Report,
@@ -31,9 +32,11 @@ handle_requests! {
         queues.coordinator().deliver(ctx, &activity, receive).await
     }
 
-    Settle => |Settle { items, visibility_rules }| {
-        queues.coordinator().settle(ctx, &queue, items, visibility_rules).await
-    }
+    Settle => |settle| { queues.coordinator().settle(ctx, &queue, settle).await }
+
+    ReadWork => |_| { queues.coordinator().work_report(ctx, &queue).await }
+
+    NoteStream => |note| { queues.coordinator().note_stream(ctx, &queue, note).await }
 
     GiveBack => |GiveBack(attempt)| {
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;

@@ -17,6 +17,7 @@ mod lists;
 mod page;
 mod report;
 mod sampling;
+mod stuck;
 mod traffic;
 
 use std::{collections::BTreeMap, sync::Arc};

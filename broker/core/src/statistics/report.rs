@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     access::{ClientReport, RequestContext, require_broker},
-    api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats},
+    api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats, StuckApplication},
     availability::STATUS_TAG,
     deadline::Deadline,
     error::RequestError,
@@ -106,6 +106,11 @@ declare_requests! {
     AskLoad -> BrokerLoad
     where tag = [102], target = AnyBroker, level = 16, repeatable = true
     { Ok(statistics.load()) }
+
+    /// Asks which of a broker's groups and queues are stuck. A broker before version 0.5 refuses it as malformed.
+    AskStuck -> Vec<StuckApplication>
+    where tag = [103], target = AnyBroker, level = 0, repeatable = true
+    { Ok(statistics.own_stuck()) }
 
     /// Asks for a broker's figures. The variant of the question takes the place of a tag, so keep this request last.
     Ask(question: Question) -> Report

@@ -13,7 +13,7 @@ use tidemill_partition_log::{Gap, GapKind, StoredBatch};
 use tidemill_proto::v1::{self, reset_offsets_request::To, subscribe_request::Request};
 use tidemill_types::{Epoch, Offset, PartitionId, TopicId};
 
-use super::{error, fetch, group_config, record};
+use super::{error, fetch, group_config, handler, record};
 
 pub(crate) fn fetch_request(r: FetchRequest) -> v1::FetchRequest {
     let partition = |p: FetchPartition| v1::FetchPartition {
@@ -90,6 +90,7 @@ pub(crate) fn subscribe_request(r: SubscribeRequest) -> v1::SubscribeRequest {
                 .owned
                 .map(|all| v1::OwnedPartitions { partitions: all.into_iter().map(owned).collect() }),
             subscription: h.subscription.map(subscription),
+            report: h.report.map(handler::report_to_proto),
         }),
         MemberRequest::Leave(l) => Request::Leave(leave_request(&l)),
     };

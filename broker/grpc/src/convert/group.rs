@@ -11,7 +11,7 @@ use tidemill_group::{Declaration, Summary};
 use tidemill_proto::v1;
 use tidemill_types::Claim;
 
-use super::{count, group_config, membership::assigned, optional};
+use super::{count, group_config, handler, membership::assigned, optional};
 
 pub(crate) fn claim(c: v1::GroupClaim) -> Claim {
     Claim { uid: c.uid, owner: c.owner }
@@ -56,7 +56,7 @@ pub(crate) fn listing(s: v1::GroupSummary) -> Result<GroupListing, RequestError>
 pub(crate) fn description(
     broker: &Broker,
     ctx: &RequestContext,
-    d: GroupDescription,
+    mut d: GroupDescription,
 ) -> v1::DescribeGroupResponse {
     let members = d.state.members.into_iter().map(|(id, m)| v1::GroupMember {
         id: id.to_string(),
@@ -71,6 +71,7 @@ pub(crate) fn description(
         revoking: assigned(broker, ctx, m.revoking),
         target: assigned(broker, ctx, m.target.iter().map(|p| (*p, 0))),
         away: m.away,
+        failures: d.failures.remove(&id).map(handler::failures_to_proto),
     });
     v1::DescribeGroupResponse {
         summary: Some(summary(d.listing)),
@@ -88,6 +89,7 @@ pub(crate) fn overview(d: v1::DescribeGroupResponse) -> GroupOverview {
         client: m.client,
         instance: optional(m.instance),
         partitions: m.assigned.len(),
+        failures: m.failures.map(handler::failures),
     });
     let partitions = d.offsets.into_iter().map(|o| PartitionOverview {
         topic: o.topic,
@@ -96,6 +98,9 @@ pub(crate) fn overview(d: v1::DescribeGroupResponse) -> GroupOverview {
         end: known(o.log_end),
         lag: known(o.lag),
         member: optional(o.member),
+        stalled_ms: o.stalled_ms,
+        failures: o.failures.map(handler::failures),
+        paused: o.paused,
     });
     GroupOverview {
         owner: d.summary.and_then(|s| s.claim).map(|claim| claim.owner),
@@ -119,6 +124,9 @@ fn progress(p: PartitionProgress) -> v1::GroupOffset {
         member: p.member.map(|m| m.to_string()).unwrap_or_default(),
         commit_time_ms,
         metadata,
+        stalled_ms: p.stalled_ms,
+        failures: p.failures.map(handler::failures_to_proto),
+        paused: p.paused,
     }
 }
 

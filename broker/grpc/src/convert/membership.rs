@@ -12,7 +12,7 @@ use tidemill_group::{Assignment, Heartbeat, Join, Leave, Subscription};
 use tidemill_proto::v1::{self, subscribe_request::Request};
 use tidemill_types::{PartitionId, TopicId};
 
-use super::{group_config::start_at_to_proto, optional};
+use super::{group_config::start_at_to_proto, handler, optional};
 
 pub(crate) fn request(
     broker: &Broker,
@@ -57,7 +57,7 @@ pub(crate) fn heartbeat(
         revision: r.revision,
         owned: r.owned.map(|o| owned(broker, ctx, &o.partitions)).transpose()?,
         subscription: r.subscription.map(subscription).transpose()?,
-        report: None,
+        report: r.report.map(handler::report).transpose()?,
     })
 }
 

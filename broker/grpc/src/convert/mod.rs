@@ -7,6 +7,7 @@ pub(crate) mod fetch;
 pub(crate) mod forward;
 pub(crate) mod group;
 pub(crate) mod group_config;
+pub(crate) mod handler;
 pub(crate) mod health;
 pub(crate) mod ledger;
 pub(crate) mod member;

@@ -48,6 +48,7 @@ pub(crate) fn queue(q: QueueInfo, accounts: Option<QueueAccounts>) -> v1::Queue 
         paused: q.paused,
         policies: super::policy::applied(&q.policies, &q.overrides),
         owner: q.owner.map(super::owner),
+        activity: None,
     }
 }
 
@@ -125,6 +126,7 @@ pub(crate) fn receive_request(r: v1::ReceiveRequest) -> ReceiveRequest {
         wait: millis(r.wait_ms),
         lease: r.lease_ms.map(millis),
         attempt_id: optional(r.attempt_id),
+        spread_groups: false,
     }
 }
 

@@ -16,6 +16,7 @@ use crate::{
     charged::Charges,
     context,
     convert::{
+        handler,
         messages::status,
         optional, publisher,
         queue::{self, millis},
@@ -116,13 +117,19 @@ impl Queues for QueuesService {
         let (delay, error) = (r.delay_ms.map(millis), error_text(r.error));
         let release = Settlement::Release { delay, error, not_started: r.not_started };
         let fallback_delay = (r.fallback_delay_ms > 0).then(|| millis(r.fallback_delay_ms));
-        let request = SettleRequest { queue: r.queue, fallback_delay, ..SettleRequest::default() };
+        let request = SettleRequest {
+            queue: r.queue,
+            fallback_delay,
+            worker: r.worker_name,
+            ..SettleRequest::default()
+        };
         settle_as(broker, &ctx, request, r.receipts, release).await
     }
 
     async fn reject(&self, request: Request<v1::RejectRequest>) -> Reply<v1::SettleResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        settle(broker, &ctx, r.queue, r.receipts, Settlement::Reject { error: error_text(r.error) }).await
+        let request = SettleRequest { queue: r.queue, worker: r.worker_name, ..SettleRequest::default() };
+        settle_as(broker, &ctx, request, r.receipts, Settlement::Reject { error: error_text(r.error) }).await
     }
 
     async fn extend(&self, request: Request<v1::ExtendRequest>) -> Reply<v1::SettleResponse> {
@@ -160,14 +167,9 @@ impl Queues for QueuesService {
 
     async fn describe_queue(&self, request: Request<v1::DescribeQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(
-            broker
-                .queues()
-                .admin()
-                .queue_accounts(&ctx, &r.name)
-                .await
-                .map(|(q, accounts)| queue::queue(q, Some(accounts))),
-        )
+        let (info, accounts) = broker.queues().admin().queue_accounts(&ctx, &r.name).await.map_err(status)?;
+        let work = broker.queues().admin().work_report(&ctx, &r.name).await.map_err(status)?;
+        reply(Ok(v1::Queue { activity: work.map(handler::activity), ..queue::queue(info, Some(accounts)) }))
     }
 
     async fn count_consumers(

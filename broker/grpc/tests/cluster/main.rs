@@ -25,6 +25,7 @@ mod messages;
 mod mirrors;
 mod placement;
 mod plain;
+mod progress;
 mod queues;
 mod raw;
 mod reading;

@@ -56,8 +56,12 @@ async fn settle(
     let results = if items.is_empty() {
         Vec::new()
     } else {
-        let request =
-            SettleRequest { queue: queue.name.clone(), items, visibility_rules: true, fallback_delay: None };
+        let request = SettleRequest {
+            queue: queue.name.clone(),
+            items,
+            visibility_rules: true,
+            ..SettleRequest::default()
+        };
         call.broker.queues().consumers().settle_messages(&call.ctx, request).await?
     };
     let outcomes = batch::join(handles, results.into_iter().map(Ok).collect()).map(|outcome| {

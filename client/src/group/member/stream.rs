@@ -143,6 +143,7 @@ impl Member {
             revision: state.applied,
             owned: Some(v1::OwnedPartitions { partitions }),
             subscription: None,
+            report: None,
         };
         Some(v1::SubscribeRequest { request: Some(Request::Heartbeat(beat)), leave_on_disconnect: true })
     }

@@ -42,6 +42,9 @@ impl Coordinator {
         }
         let news = subscription.is_some()
             || owned.as_ref().is_some_and(|o| m.revoking.keys().any(|p| !o.contains(p)));
+        if let Some(report) = &beat.report {
+            self.keep_report(&name, &id, report, now);
+        }
         if !news {
             return self.answer(Effects::default(), &name, &id);
         }

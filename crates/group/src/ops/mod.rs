@@ -9,6 +9,7 @@ mod heartbeat;
 mod join;
 mod leave;
 mod poll;
+mod report;
 mod reset;
 mod stream;
 mod tick;
@@ -16,6 +17,7 @@ mod transaction;
 
 pub use copy::NotCopied;
 pub use poll::{NO_TOPICS, Poll, PollAction};
+pub(crate) use report::Reports;
 pub use stream::StreamId;
 pub use transaction::Enrolment;
 pub(crate) use transaction::Guards;

@@ -14,5 +14,6 @@ mod membership;
 mod offsets;
 mod polls;
 mod random;
+mod reports;
 mod streams;
 mod transactions;

@@ -103,7 +103,8 @@ impl Queue {
         let (slot, mut count) = (slot_of(holder), 0);
         while count < max {
             let Some((id, partition)) = self.next_partition(options) else { break };
-            let request = GrantRequest { max: max - count, lease_ms: UNTIMED, attempt: holder };
+            let request =
+                GrantRequest { max: max - count, lease_ms: UNTIMED, attempt: holder, spread_groups: false };
             let mut grants = partition.grant(request, options, now);
             // A FIFO queue lists them group by group.
             grants.sort_unstable_by_key(|grant| grant.offset);

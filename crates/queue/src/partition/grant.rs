@@ -54,7 +54,7 @@ impl PartitionQueue {
     /// Whether the next grant must not share a response with another.
     pub(crate) fn next_goes_alone(&self, options: &Options) -> bool {
         self.backlog
-            .next(1, self.first_deliveries_left())
+            .next(1, self.first_deliveries_left(), false)
             .first()
             .is_some_and(|(offset, _)| self.goes_alone(*offset, options))
     }
@@ -62,7 +62,7 @@ impl PartitionQueue {
     /// Leases messages of the top priority. It may return none although there are more, after giving some up.
     pub(crate) fn grant(&mut self, request: GrantRequest, options: &Options, now: Now) -> Vec<Grant> {
         let max = request.max.min(self.room(options)).min(MAX_ITEMS);
-        let mut messages = self.backlog.next(max, self.first_deliveries_left());
+        let mut messages = self.backlog.next(max, self.first_deliveries_left(), request.spread_groups);
         // The limit on deliveries may have been lowered since they were released.
         let spent: Vec<u64> = messages.iter().map(|m| m.0).filter(|o| self.is_spent(*o, options)).collect();
         if messages.is_empty() || !spent.is_empty() {

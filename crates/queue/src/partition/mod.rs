@@ -13,6 +13,7 @@ mod length;
 mod memory;
 mod mirrored;
 mod moves;
+mod progress;
 mod refusals;
 mod settle;
 mod snapshot;
@@ -33,7 +34,7 @@ pub use self::{
     mirrored::{MAX_SETTLED_RUNS, SETTLED_LEVEL},
     refusals::{Copied, CopyTarget},
 };
-use self::{mirrored::SettledAhead, refusals::MoveAttempts};
+use self::{mirrored::SettledAhead, progress::Progress, refusals::MoveAttempts};
 use crate::{
     Counts, Now, Reason, Rules, Runs, Tally,
     backlog::Backlog,
@@ -72,6 +73,7 @@ pub struct PartitionQueue {
     leases: BTreeMap<u64, Running>,
     deadlines: BTreeSet<(Duration, u64)>,
     attempts: BTreeSet<(u64, u64)>,
+    progress: Progress,
     /// Events that are applied and not yet handed to the caller.
     journal: Vec<Event>,
 }
@@ -105,6 +107,7 @@ impl PartitionQueue {
             leases: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             attempts: BTreeSet::new(),
+            progress: Progress::default(),
             journal: Vec::new(),
         }
     }

@@ -43,7 +43,10 @@ impl PartitionQueue {
                 self.record(Change::Removed { cause: Cause::Acknowledged, offsets: vec![offset] }, now);
             }
             Action::Acknowledge if lenient => {}
-            Action::Reject { error } if owned => self.give_up(offset, Reason::Rejected, error, options, now),
+            Action::Reject { error } if owned => {
+                self.count_failure(offset, error.as_deref(), now);
+                self.give_up(offset, Reason::Rejected, error, options, now);
+            }
             Action::Reject { .. } if marked => {}
             Action::Release { not_started: true, delay_ms, error } if leased => {
                 let (due_ms, error) = (due(delay_ms.unwrap_or(0), now), self.fitting_error(error));
@@ -51,6 +54,7 @@ impl PartitionQueue {
             }
             Action::Release { delay_ms, error, .. } if leased => {
                 let delay_ms = delay_ms.unwrap_or_else(|| options.backoff(delivery.count));
+                self.count_failure(offset, error.as_deref(), now);
                 self.release(offset, delay_ms, error, options, now);
             }
             Action::Release { .. } => {}
@@ -63,6 +67,9 @@ impl PartitionQueue {
                 }
                 if let Some(lease) = delivery.lease.filter(|_| visibility_rules) {
                     self.unlock_group(lease, now);
+                }
+                if duration_ms == 0 && leased {
+                    self.count_failure(offset, None, now);
                 }
                 match duration_ms {
                     0 => self.release(offset, 0, None, options, now),

@@ -12,7 +12,7 @@ const SECOND: RangeInclusive<u64> = 20..=29;
 const EXTEND: Action = Action::Extend { lease_ms: None };
 
 fn acquire(w: &mut World, from: PartitionId, attempt: u64, max: usize) -> Vec<u64> {
-    let request = GrantRequest { max, lease_ms: LEASE_MS, attempt };
+    let request = GrantRequest { max, lease_ms: LEASE_MS, attempt, spread_groups: false };
     let grants = w.store.queue_mut(&w.name).unwrap().receive_from(&[from], request, &w.options, w.now);
     w.commit();
     grants.into_iter().map(|(_, grant)| grant.offset).collect()

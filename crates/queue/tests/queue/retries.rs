@@ -14,7 +14,8 @@ fn crashing_worker(w: &mut World, by_offset: bool) -> Vec<usize> {
         assert!(sizes.len() < 10, "the good messages are not processed: {sizes:?}");
         let grants = if by_offset {
             w.attempt += 1;
-            let request = GrantRequest { max: 10, lease_ms: LEASE_MS, attempt: w.attempt };
+            let request =
+                GrantRequest { max: 10, lease_ms: LEASE_MS, attempt: w.attempt, spread_groups: false };
             let queue = w.store.queue_mut(&w.name).unwrap();
             queue.receive_from(&[PARTITION], request, &w.options, w.now).into_iter().map(|g| g.1).collect()
         } else {

@@ -123,7 +123,7 @@ fn partitions_take_turns_within_a_priority() {
         [(0, 0), (1, 0), (2, 5)].map(|(offset, priority)| Message { offset, priority, ..Message::default() });
     w.store.partition_mut(&w.name, other).unwrap().index(&messages, 1, 3, &w.options, w.now);
     let order = [1, 2, 3, 4, 5].map(|attempt| {
-        let request = GrantRequest { max: 1, lease_ms: 1, attempt };
+        let request = GrantRequest { max: 1, lease_ms: 1, attempt, spread_groups: false };
         let (id, grant) = w.store.queue_mut(&w.name).unwrap().receive(request, &w.options, w.now)[0];
         (id.index, grant.offset)
     });

@@ -90,7 +90,7 @@ impl World {
 
     /// Repeats the latest attempt.
     pub(crate) fn receive_again(&mut self, max: usize) -> Vec<Grant> {
-        let request = GrantRequest { max, lease_ms: LEASE_MS, attempt: self.attempt };
+        let request = GrantRequest { max, lease_ms: LEASE_MS, attempt: self.attempt, spread_groups: false };
         let grants = self.store.queue_mut(&self.name).unwrap().receive(request, &self.options, self.now);
         self.commit();
         grants.into_iter().map(|(_, grant)| grant).collect()

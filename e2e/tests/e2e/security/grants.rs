@@ -144,7 +144,7 @@ async fn a_queue_reaches_only_granted_topics() -> Result<()> {
             .await?;
         let received = clients[near].receive(with_token(&worker, receive("jobs"))?).await?.into_inner();
         let receipts = vec![received.messages[0].receipt.clone()];
-        let reject = v1::RejectRequest { queue: "jobs".into(), receipts, error: String::new() };
+        let reject = v1::RejectRequest { queue: "jobs".into(), receipts, ..Default::default() };
         let refused = clients[far].reject(with_token(&other, reject.clone())?).await?.into_inner().refused;
         assert!(
             refused[0].error.as_ref().is_some_and(|e| e.message.contains("that this user has received")),

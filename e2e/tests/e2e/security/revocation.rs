@@ -71,6 +71,27 @@ fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<(
 }
 
 #[test]
+fn a_workers_error_is_hidden_from_a_user_that_may_no_longer_read_the_topic() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let admin = User::admin(&secure);
+    admin.run("topic create payments --partitions 1")?;
+    admin.write("produce payments", "secret\n")?;
+    let team = admin.create(TEAM)?;
+    team.run("queue create team-jobs --topic payments")?;
+    let receipt = team.run("queue receive team-jobs --wait 50s -o receipt")?;
+    team.run(&format!("queue release team-jobs {} --error secret", receipt.trim()))?;
+    let failures = || anyhow::Ok(team.json("queue describe team-jobs")?["activity"]["failures"].clone());
+    assert_eq!(failures()?["lastError"], "secret");
+
+    admin.run("user alter team --revoke read:topic:payments")?;
+    wait_until("the revocation", || Ok(failures()?["lastError"] == ""))?;
+    assert_eq!(failures()?["count"], 1);
+    let text = team.run("queue describe team-jobs")?;
+    assert!(!text.contains("secret"), "{text}");
+    Ok(())
+}
+
+#[test]
 fn a_queue_keeps_its_dead_letters_while_its_owner_may_not_read_its_topic() -> Result<()> {
     let secure = SecureCluster::small(1, &[])?;
     let admin = User::admin(&secure);

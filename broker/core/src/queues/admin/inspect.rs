@@ -4,19 +4,23 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{GeneratedName, Options, Sharing, Tally, keys};
-use tidemill_types::{GroupConfig, GroupRecord, QUEUE_ID_LEVEL};
+use tidemill_types::{ErrorCode, GroupConfig, GroupRecord, QUEUE_ID_LEVEL};
 
 use super::QueueAdmin;
 use crate::{
-    access::{Permission, RequestContext},
-    api::{QueueAccounts, QueueState},
+    access::{Permission, RequestContext, Resource, permits},
+    api::{QueueAccounts, QueueState, WorkReport},
     error::RequestError,
     queues::{
         calls::{
-            requests::{Account, Describe, Inspect},
+            requests::{Account, Describe, Inspect, ReadWork},
             wire::Inspected,
         },
-        catalog::{Catalog, definition::Definition},
+        catalog::{
+            Catalog,
+            definition::{Definition, topic_names},
+            grants::sees_topic,
+        },
     },
 };
 
@@ -72,6 +76,40 @@ impl QueueAdmin {
                 queue.check_owner(ctx)?;
             }
             Ok(queue.state(ctx, &self.catalog, &inspected, false))
+        })
+    }
+
+    /// How a queue's workers are doing, or `None` if its coordinator runs a version before 0.5.0. Errors can quote messages, so
+    /// their texts are empty unless the caller may receive from the queue.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or the coordinator did not respond in time.
+    pub fn work_report<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<WorkReport>, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Describe, name)?;
+            let queue = self.catalog.find_queue(ctx, name).await?;
+            let mut report = match self.calls.call_queue(ctx, queue.name(), ReadWork).await {
+                Err(error) if error.code() == ErrorCode::InvalidArgument => return Ok(None),
+                response => response?,
+            };
+            report.partitions.retain(|partition| sees_topic(ctx, queue.name(), &partition.topic));
+            let may_read = permits(ctx, Permission::Read, Resource::Group(name))
+                && topic_names(queue.name(), &queue.options)
+                    .all(|topic| permits(ctx, Permission::Read, Resource::Topic(topic)))
+                && queue.check_owner(ctx).is_ok();
+            if !may_read {
+                let of_workers = report.workers.iter_mut().filter_map(|worker| worker.failures.as_mut());
+                let worst =
+                    report.partitions.iter_mut().filter_map(|p| Some(&mut p.worst_message.as_mut()?.1));
+                for failures in report.failures.iter_mut().chain(of_workers).chain(worst) {
+                    failures.last_error.clear();
+                }
+            }
+            Ok(Some(report))
         })
     }
 

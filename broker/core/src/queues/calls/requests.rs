@@ -15,12 +15,12 @@ use tidemill_types::{
 use super::{
     changes::Notice,
     responsible::{Queue, Session},
-    wire::{FromClient, Inspected, Leased, Outcomes},
+    wire::{FromClient, Inspected, LastField, Leased, Outcomes},
 };
 use crate::{
     api::{
         AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
-        Record, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements,
+        Record, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
     },
     peers::Service,
     produce::{Measured, MoveTerms},
@@ -55,11 +55,12 @@ declare_requests! {
         wait_ms: u64,
         lease_ms: Option<u64>,
         attempt: u64,
+        spread_groups: LastField<bool>,
     } -> Received
     where tag = [0], response_tag = [1], target = Queue(queue), level = 0, repeatable = true
 
-    /// Settles messages, and returns a result for each.
-    Settle { items: Vec<(Receipt, Action)>, visibility_rules: bool } -> Vec<Result<(), SettleError>>
+    /// Settles messages, and returns a result for each. Failures are counted for `worker`, unless that is empty.
+    Settle { items: Vec<(Receipt, Action)>, visibility_rules: bool, worker: LastField<String> } -> Vec<Result<(), SettleError>>
     where tag = [1], response_tag = [2], target = Queue(queue), level = 0, repeatable = true
 
     /// Counts the queue's messages.
@@ -190,6 +191,14 @@ declare_requests! {
     /// Waits briefly until the queue's fingerprint is not this one, and returns it. An older broker refuses it as malformed.
     AwaitChange(seen: Option<u64>) -> Option<u64>
     where tag = [27], response_tag = [20], target = Queue(queue), level = 0, repeatable = true
+
+    /// Asks how the queue's workers are doing. An older broker refuses it as malformed.
+    ReadWork -> WorkReport
+    where tag = [28], response_tag = [22], target = Queue(queue), level = 0, repeatable = true
+
+    /// Reports that a stream of a named worker is still open, or has ended. An older broker refuses it as malformed.
+    NoteStream { worker: String, stream: u64, is_open: bool } -> ()
+    where tag = [29], response_tag = [0], target = Queue(queue), level = 0, repeatable = true
 }
 
 declare_requests! {

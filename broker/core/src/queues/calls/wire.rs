@@ -36,19 +36,21 @@ pub(in crate::queues) fn unexpected() -> RequestError {
     Service::Queues.wrong_response()
 }
 
-/// Whether the headers before the deduplication key of each record are a client's. It must be the last field of its request:
-/// older brokers do not send it, and ignore it.
-#[derive(Clone, Copy)]
-pub(in crate::queues) struct FromClient(pub(in crate::queues) bool);
+/// A field that older brokers do not send, and ignore. It must be the last one of its request. Its default value is not sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::queues) struct LastField<T>(pub(in crate::queues) T);
 
-impl Serialize for FromClient {
+/// Whether the headers before the deduplication key of each record are a client's.
+pub(in crate::queues) type FromClient = LastField<bool>;
+
+impl<T: Serialize + Default + PartialEq> Serialize for LastField<T> {
     fn serialize<S: serde::Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
-        if self.0 { output.serialize_bool(true) } else { output.serialize_unit() }
+        if self.0 == T::default() { output.serialize_unit() } else { self.0.serialize(output) }
     }
 }
 
-impl<'de> Deserialize<'de> for FromClient {
+impl<'de, T: Deserialize<'de> + Default> Deserialize<'de> for LastField<T> {
     fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        Ok(Self(bool::deserialize(input).unwrap_or(false)))
+        Ok(Self(T::deserialize(input).unwrap_or_default()))
     }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
 use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
 
-use super::{requests::*, wire::FromClient};
+use super::{requests::*, wire::LastField};
 use crate::{
     api::{AcquireRequest, DeleteConditions, Header, QueueAccounts, Record, ShareHolder},
     produce::Measured,
@@ -72,11 +72,28 @@ fn requests_for_messages_keep_their_bytes() {
         wait_ms: 4,
         lease_ms: Some(5),
         attempt: 6,
+        spread_groups: LastField(false),
     };
     assert_eq!(operation(receive), [0, 8, 2, 3, 4, 1, 5, 6]);
+    assert_eq!(operation(Receive { spread_groups: LastField(true), ..receive }), [0, 8, 2, 3, 4, 1, 5, 6, 1]);
+    assert!(!Receive::decode(&[8, 2, 3, 4, 1, 5, 6]).unwrap().spread_groups.0);
     let release = Action::Release { delay_ms: Some(4), error: Some("e".to_owned()), not_started: true };
-    let settle = Settle { items: vec![(parsed(&[8, 5, 21, 6]), release)], visibility_rules: false };
-    assert_eq!(operation(settle), [1, 1, 8, 5, 21, 6, 1, 1, 4, 1, 1, b'e', 1, 0]);
+    let settle = Settle {
+        items: vec![(parsed(&[8, 5, 21, 6]), release)],
+        visibility_rules: false,
+        worker: LastField::default(),
+    };
+    let released = [1, 1, 8, 5, 21, 6, 1, 1, 4, 1, 1, b'e', 1, 0];
+    assert_eq!(operation(settle.clone()), released);
+    let named = operation(Settle { worker: LastField("w".to_owned()), ..settle });
+    assert_eq!(named, [&released[..], &[1, b'w']].concat());
+    assert_eq!(Settle::decode(&released[1..]).unwrap().worker.0, "");
+    assert_eq!(Settle::decode(&named[1..]).unwrap().worker.0, "w");
+    assert_eq!(
+        operation(NoteStream { worker: "w".to_owned(), stream: 7, is_open: true }),
+        [29, 1, b'w', 7, 1]
+    );
+    assert_eq!(operation(ReadWork), [28]);
     assert_eq!(operation(Peek(5)), [7, 5]);
     assert_eq!(operation(GiveBack(6)), [26, 6]);
     assert_eq!(operation(Put { id: 9, records: records() }), [&[11, 9], RECORDS].concat());
@@ -145,9 +162,9 @@ fn requests_for_share_groups_keep_their_bytes() {
 #[test]
 fn requests_to_other_targets_keep_their_bytes() {
     let append =
-        Append { partition: PARTITION, window_ms: 7, records: records(), from_client: FromClient(false) };
+        Append { partition: PARTITION, window_ms: 7, records: records(), from_client: LastField(false) };
     assert_eq!(bytes(append.clone()), [&[1, 8, 5, 7], RECORDS].concat());
-    let marked = Append { from_client: FromClient(true), ..append };
+    let marked = Append { from_client: LastField(true), ..append };
     assert_eq!(bytes(marked), [&[1, 8, 5, 7], RECORDS, &[1]].concat());
     for (end, from_client) in [(&[][..], false), (&[1], true)] {
         assert_eq!(Append::decode(&[&[8, 5, 7], RECORDS, end].concat()).unwrap().from_client.0, from_client);

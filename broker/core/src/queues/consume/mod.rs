@@ -12,6 +12,7 @@ mod channel;
 mod inbox;
 mod link;
 mod link_task;
+mod presence;
 mod receive;
 mod state;
 mod stream;
@@ -26,7 +27,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
 use tidemill_types::{GroupName, SessionId};
 
-pub use self::{channel::QueueChannel, unsent::UnsentLeases};
+pub use self::{channel::QueueChannel, presence::WorkerPresence, unsent::UnsentLeases};
 use self::{link::QueueLink, unsent::Undoer};
 use super::{base::Base, calls::QueueCalls, catalog::Catalog};
 use crate::{messages::Messages, metadata::Metadata, node::Node};

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, keys, stable_hash};
-use tidemill_types::{ErrorCode, GroupName};
+use tidemill_types::{ErrorCode, GroupName, text::label};
 use tokio::time::Instant;
 
-use super::{Consumers, UnsentLeases};
+use super::{Consumers, UnsentLeases, presence::MAX_NAME_BYTES};
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
@@ -18,7 +18,7 @@ use crate::{
         bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, limit_or, millis},
         calls::{
             requests::{Peek, PurgeWaiting, Receive, Settle},
-            wire,
+            wire::{self, LastField},
         },
         catalog::grants::authorize_reader,
         headers::MAX_ERROR_BYTES,
@@ -136,6 +136,7 @@ impl Consumers {
                 lease_ms,
                 // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
                 attempt: stable_hash(attempt_id.as_bytes()),
+                spread_groups: LastField(request.spread_groups),
             };
             let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
             let retry_until = left.map_or(ctx.deadline, |left| ctx.deadline.at_most(left));
@@ -233,7 +234,8 @@ impl Consumers {
             if items.is_empty() {
                 return Ok(results);
             }
-            let settle = Settle { items, visibility_rules: request.visibility_rules };
+            let worker = LastField(label(&request.worker, MAX_NAME_BYTES));
+            let settle = Settle { items, visibility_rules: request.visibility_rules, worker };
             let mut settled = self.calls.call_queue(ctx, queue.name(), settle).await?.into_iter();
             let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
             Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())

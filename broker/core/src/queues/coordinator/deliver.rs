@@ -13,14 +13,14 @@ use tidemill_types::{GroupName, PartitionId};
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
-    api::{Received, ReceivedMessage},
+    api::{HandlerFailures, Received, ReceivedMessage},
     deadline::Deadline,
     error::RequestError,
     metadata::Topic,
     queues::{
         bodies::leases::{LeasedRecord, LeasesRead},
         bounds::DEFAULT_BYTES,
-        calls::requests::Receive,
+        calls::requests::{Receive, Settle},
         catalog::definition::{Definition, unknown_queue},
         headers,
         machines::{
@@ -81,6 +81,7 @@ impl Leasing {
             max: fitting.clamp(1, receive.max_messages.max(1) as usize),
             lease_ms: receive.lease_ms.unwrap_or(options.lease_ms),
             attempt: receive.attempt,
+            spread_groups: receive.spread_groups.0,
         };
         let before = Moves::of(store, &activity.name);
         let (grants, full) = store.queue_mut(&activity.name).map_or((Vec::new(), false), |state| {
@@ -299,13 +300,15 @@ impl Coordinator {
         &self,
         ctx: &RequestContext,
         name: &GroupName,
-        items: Vec<(Receipt, Action)>,
-        visibility_rules: bool,
+        Settle { items, visibility_rules, worker }: Settle,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let activity = &self.machines.activity(name, ctx.deadline).await?;
         let options = self.catalog.definition(name)?.options;
+        let is_named = !worker.0.is_empty();
         let settled = activity.update(ctx.deadline, move |store, name, now| {
             let before = Moves::of(store, name);
+            let failures = |store: &Store| if is_named { store.queue(name)?.failures() } else { None };
+            let earlier = failures(store).map_or(0, |failures| failures.count);
             if let Some(queue) = store.queue_mut(name) {
                 queue.advance(&options, now);
             }
@@ -314,9 +317,15 @@ impl Coordinator {
                 partition.settle((receipt.offset, receipt.token), action, visibility_rules, &options, now)
             };
             let results: Vec<_> = items.into_iter().map(settle).collect();
-            (results, Moves::of(store, name).if_more_than(before))
+            // A repeated request adds no failure.
+            let added = failures(store).filter(|all| all.count > earlier);
+            let added = added.map(|all| HandlerFailures { count: all.count - earlier, ..all });
+            (results, Moves::of(store, name).if_more_than(before), added)
         });
-        let (results, moves) = settled.await?;
+        let (results, moves, failures) = settled.await?;
+        if let Some(failures) = failures {
+            self.workers.lock().add_failures((name.clone(), activity.queue_id), worker.0, failures);
+        }
         self.mover.finish_moves(ctx, activity, moves).await;
         Ok(results)
     }

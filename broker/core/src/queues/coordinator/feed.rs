@@ -392,7 +392,11 @@ mod tests {
         api::Received,
         coordinator::test_support::NOW,
         node::test_support::system,
-        queues::{bodies::chunk::Chunk, calls::requests::Receive, coordinator::test_support::SteppedQueue},
+        queues::{
+            bodies::chunk::Chunk,
+            calls::{requests::Receive, wire::LastField},
+            coordinator::test_support::SteppedQueue,
+        },
     };
 
     const BODY: &[u8] = b"job";
@@ -407,6 +411,7 @@ mod tests {
             wait_ms: 60_000,
             lease_ms: None,
             attempt: 1,
+            spread_groups: LastField(false),
         };
         let mut receive = async move { coordinator.deliver(&system(), &activity, request).await }.boxed();
         assert!(queue.runner.run(&mut queue.machine, &mut receive).0.is_none());

@@ -186,7 +186,12 @@ fn inspect_queue(store: &Store, name: GroupName, partitions: Vec<PartitionId>, e
     let accounts = counts::accounts(store.queue(&name), known().map(|(id, extent)| (*id, extent.end)));
     let consumers = store.queue(&name).map_or(0, Queue::consumer_count);
     let bytes = store.queue(&name).map_or(0, |queue| queue.length().bytes);
-    Found { name, partitions, counted: Counted { accounts, consumers, near_limit: None }, bytes, behind }
+    let open = || store.queue(&name).into_iter().flat_map(|queue| queue.partitions.values());
+    let stalled_since_ms = open().filter(|p| p.is_attempted()).filter_map(|p| p.stalled_since_ms()).min();
+    let worst = open().filter(|p| !p.is_paused()).filter_map(|p| p.worst_message());
+    let worst_failures = worst.map(|(_, failures)| failures.count).max().unwrap_or(0);
+    let counted = Counted { accounts, consumers, near_limit: None, stalled_since_ms, worst_failures };
+    Found { name, partitions, counted, bytes, behind }
 }
 
 impl Coordinator {

@@ -21,13 +21,15 @@ mod share_offsets;
 pub(super) mod share_records;
 #[cfg(test)]
 mod test_support;
+mod work_report;
+mod workers;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tidemill_types::GroupName;
 
-use self::redrive_room::RedriveTurns;
+use self::{redrive_room::RedriveTurns, workers::Workers};
 use super::{
     base::Base, bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover,
 };
@@ -53,6 +55,7 @@ pub(crate) struct Coordinator {
     large_reads: Pool,
     acknowledged: Mutex<Rates<GroupName, 1>>,
     redrive_turns: RedriveTurns,
+    workers: Mutex<Workers>,
 }
 
 impl Coordinator {
@@ -61,6 +64,7 @@ impl Coordinator {
             large_reads: base.node.pools().queue_reads.clone(),
             acknowledged: Mutex::default(),
             redrive_turns: RedriveTurns::default(),
+            workers: Mutex::default(),
             node: base.node.clone(),
             metadata: base.metadata.clone(),
             ownership: base.ownership.clone(),
@@ -73,6 +77,11 @@ impl Coordinator {
             bodies,
             mover,
         }
+    }
+
+    /// Forgets the workers that are gone.
+    pub(super) fn sweep_workers(&self) {
+        self.workers.lock().sweep();
     }
 
     /// Frees the cached records of deleted partitions.

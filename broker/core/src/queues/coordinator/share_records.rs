@@ -86,6 +86,7 @@ impl Coordinator {
                 max: fitting.clamp(1, max_records),
                 lease_ms: queue.options.lease_ms,
                 attempt,
+                spread_groups: false,
             };
             let (options, from, holder) = (queue.options.clone(), ids.clone(), activity.clone());
             let granted = activity.update(ctx.deadline, move |store, name, now| {

@@ -288,6 +288,7 @@ impl StateMachine for QueueMachine {
                 }
                 changes.touched.push(name.clone());
             }
+            queue.note_progress(now);
             self.visits.note(name, memory, queue.next_visit(options, now));
         });
         self.share.set(self.visits.total_memory());

@@ -24,7 +24,7 @@ use crate::{
     messages::submission::header_refs,
     metadata::Topic,
     queues::{
-        calls::wire::FromClient,
+        calls::wire::{FromClient, LastField},
         headers,
         records::{encoded_size, unsigned},
     },
@@ -78,7 +78,7 @@ impl Sends {
         id: PartitionId,
         window_ms: u64,
         records: Vec<Record>,
-        FromClient(from_client): FromClient,
+        LastField(from_client): FromClient,
     ) -> Result<Vec<(u64, bool)>, RequestError> {
         let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
         let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();

@@ -18,7 +18,7 @@ use crate::{
     messages::publish,
     names::user_topic_name,
     produce::trace,
-    queues::{bounds::check_id, calls::wire::FromClient, records::signed},
+    queues::{bounds::check_id, calls::wire::LastField, records::signed},
     topic_settings::DEDUP_WINDOW,
 };
 
@@ -66,7 +66,7 @@ impl Sends {
                 let named = (Some("records"), &records[..]);
                 valid = self.writes.check_record_schemas(ctx, &topic, named, Instant::now()).await;
             }
-            let append = self.append_repeatable(ctx, scope, records, FromClient(true), valid.err());
+            let append = self.append_repeatable(ctx, scope, records, LastField(true), valid.err());
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
             Ok(append.await?.into_iter().map(published).collect())

@@ -19,7 +19,7 @@ use crate::{
     produce::{Full, LengthCheck},
     queues::{
         bounds::check_id,
-        calls::wire::FromClient,
+        calls::wire::LastField,
         catalog::topics::FIFO_WINDOW_MS,
         headers::{self, header},
         receipt::hex,
@@ -164,7 +164,7 @@ impl Sends {
             // The partition's owner expects the key last.
             record.headers.sort_by_key(|h| h.key == headers::DEDUP_KEY);
         }
-        let append = self.append_once(ctx, (topic, None), FIFO_WINDOW_MS, records, FromClient(false), check);
+        let append = self.append_once(ctx, (topic, None), FIFO_WINDOW_MS, records, LastField(false), check);
         let placed = Box::pin(append).await;
         let result = |(_, at): Placed| at.map(|(offset, _)| offset != MISSED).map_err(as_shortage);
         Ok(placed.map_err(as_shortage)?.into_iter().map(result).collect())

@@ -20,7 +20,7 @@ use crate::{
     metadata::Topic,
     produce::LengthCheck,
     queues::{
-        calls::wire::FromClient,
+        calls::wire::LastField,
         catalog::{definition::Definition, storage::Storage},
         records::unsigned,
     },
@@ -116,7 +116,7 @@ impl Sends {
         let placed = match window_ms {
             Some(window_ms) => {
                 let scope = Scope { topic, partition: None, window_ms };
-                self.append_repeatable(ctx, scope, records, FromClient(false), refusal).await?
+                self.append_repeatable(ctx, scope, records, LastField(false), refusal).await?
             }
             None => {
                 let lost =

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
-    Broker, Patience, RequestContext, RequestError, UnsentLeases,
+    Broker, Patience, RequestContext, RequestError, UnsentLeases, WorkerPresence,
     api::{QueueOptions, ReceiveRequest, Received},
 };
 use tidemill_proto::v1;
@@ -57,8 +57,16 @@ pub(super) async fn stream(
     let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
     ctx.require_queue(Permission::Read, &first.queue).map_err(status)?;
     let options = broker.queues().catalog().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
+    let presence = match first.worker_name.as_str() {
+        "" => None,
+        name => {
+            Some(broker.queues().consumers().list_worker(&ctx, &first.queue, name).await.map_err(status)?)
+        }
+    };
     let request = ReceiveRequest {
         queue: first.queue,
+        // Programs from before workers had names get a FIFO queue's groups one after the other, as they always did.
+        spread_groups: presence.is_some(),
         wait: STREAM_WAIT,
         lease: first.lease_ms.map(millis),
         ..ReceiveRequest::default()
@@ -75,6 +83,7 @@ pub(super) async fn stream(
         options,
         pauses: false,
         outbox: outbox.clone(),
+        _presence: presence,
     };
     let responses = futures::stream::try_unfold(subscription, move |mut subscription| {
         let renewed = renewed.clone();
@@ -129,6 +138,7 @@ struct Subscription {
     /// Whether the previous response was a last delivery, which a bad message in the next one must not spoil.
     pauses: bool,
     outbox: Outbox,
+    _presence: Option<WorkerPresence>,
 }
 
 impl Subscription {

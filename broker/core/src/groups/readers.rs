@@ -1,0 +1,36 @@
+//! Who reads each partition of a group, and what that member reports about it.
+
+use std::collections::BTreeMap;
+
+use tidemill_group::{GroupState, HandlerReport, MemberId, PartitionReport};
+use tidemill_types::PartitionId;
+
+use super::stalls::Sample;
+
+pub(super) struct Readers<'a> {
+    pub(super) state: &'a GroupState,
+    pub(super) holders: BTreeMap<PartitionId, &'a MemberId>,
+    pub(super) reports: BTreeMap<PartitionId, PartitionReport>,
+}
+
+impl<'a> Readers<'a> {
+    pub(super) fn of(state: &'a GroupState, reports: BTreeMap<MemberId, HandlerReport>) -> Self {
+        let mut readers = Self { state, holders: BTreeMap::new(), reports: BTreeMap::new() };
+        for (id, member) in &state.members {
+            readers.holders.extend(member.assigned.keys().chain(member.revoking.keys()).map(|p| (*p, id)));
+        }
+        for partition in reports.into_values().flat_map(|report| report.partitions) {
+            readers.reports.insert(partition.id, partition);
+        }
+        readers
+    }
+
+    pub(super) fn sample(&self, id: PartitionId) -> Sample {
+        let report = self.reports.get(&id);
+        Sample {
+            committed: self.state.offsets.get(&id).map(|c| c.offset),
+            is_read: self.holders.contains_key(&id) && !report.is_some_and(|report| report.paused),
+            failures: report.and_then(|report| report.failures.as_ref()).map_or(0, |failures| failures.count),
+        }
+    }
+}

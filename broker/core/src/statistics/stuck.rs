@@ -1,0 +1,48 @@
+//! The groups and queues whose applications are stuck.
+
+use futures::future::BoxFuture;
+
+use super::{Statistics, report::AskStuck};
+use crate::{
+    access::{RequestContext, Resource, may_describe, require_caller},
+    api::StuckApplication,
+    error::RequestError,
+};
+
+impl Statistics {
+    /// The stuck groups and queues that the caller may describe, the longest stall first. A group's figures are up to 15 seconds
+    /// old. Those of a broker that does not respond, or runs a version before 0.5.0, are left out.
+    ///
+    /// # Errors
+    /// The request is not authenticated.
+    pub fn stuck_applications<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<StuckApplication>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let mut all = self.own_stuck();
+            let (brokers, responses) = self.ask_others(ctx.deadline, AskStuck).await;
+            for (broker, response) in brokers.into_iter().zip(responses) {
+                match response {
+                    Ok(stuck) => all.extend(stuck),
+                    Err(error) => {
+                        tracing::debug!(broker, %error, "a broker does not report stuck applications")
+                    }
+                }
+            }
+            all.retain(|stuck| may_describe(ctx, Resource::Group(&stuck.name)));
+            // Two brokers can report a group after its coordinator has moved.
+            all.sort_by(|a, b| a.name.cmp(&b.name));
+            all.dedup_by(|a, b| a.name == b.name);
+            all.sort_by_key(|stuck| std::cmp::Reverse(stuck.stalled_ms));
+            Ok(all)
+        })
+    }
+
+    pub(super) fn own_stuck(&self) -> Vec<StuckApplication> {
+        let mut all = self.groups.stuck();
+        all.extend(self.node.metrics().queues.series.stuck(self.node.now_ms()));
+        all
+    }
+}

@@ -1,0 +1,64 @@
+//! The failures and the progress of applications' handlers.
+
+use tidemill_broker_core::{RequestError, api::WorkReport};
+use tidemill_group::{HandlerFailures, HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
+use tidemill_proto::v1;
+use tidemill_types::{PartitionId, TopicId};
+
+pub(crate) fn failures(f: v1::HandlerFailures) -> HandlerFailures {
+    let v1::HandlerFailures { count, mut last_error, last_ms } = f;
+    last_error.truncate(last_error.floor_char_boundary(HandlerFailures::MAX_ERROR_BYTES));
+    HandlerFailures { count, last_error, last_ms }
+}
+
+pub(crate) fn failures_to_proto(f: HandlerFailures) -> v1::HandlerFailures {
+    v1::HandlerFailures { count: f.count, last_error: f.last_error, last_ms: f.last_ms }
+}
+
+pub(crate) fn report(r: v1::HandlerReport) -> Result<HandlerReport, RequestError> {
+    RequestError::check_count("report.partitions", r.partitions.len(), 0, MAX_REPORTED_PARTITIONS)?;
+    let partition = |p: v1::PartitionReport| PartitionReport {
+        id: PartitionId { topic: TopicId(p.topic_id), index: p.partition },
+        failures: p.failures.map(failures),
+        paused: p.paused,
+    };
+    Ok(HandlerReport {
+        failures: r.failures.map(failures),
+        partitions: r.partitions.into_iter().map(partition).collect(),
+    })
+}
+
+pub(crate) fn report_to_proto(r: HandlerReport) -> v1::HandlerReport {
+    let partition = |p: PartitionReport| v1::PartitionReport {
+        topic_id: p.id.topic.0,
+        partition: p.id.index,
+        failures: p.failures.map(failures_to_proto),
+        paused: p.paused,
+    };
+    v1::HandlerReport {
+        failures: r.failures.map(failures_to_proto),
+        partitions: r.partitions.into_iter().take(MAX_REPORTED_PARTITIONS).map(partition).collect(),
+    }
+}
+
+pub(crate) fn activity(r: WorkReport) -> v1::QueueActivity {
+    let workers = r
+        .workers
+        .into_iter()
+        .map(|w| v1::QueueWorker { name: w.name, failures: w.failures.map(failures_to_proto) });
+    let partitions = r.partitions.into_iter().map(|p| {
+        let (offset, worst) = p.worst_message.unzip();
+        v1::QueuePartitionActivity {
+            topic: p.topic,
+            partition: p.partition,
+            stalled_ms: p.stalled_ms,
+            worst_message: worst.map(failures_to_proto),
+            worst_offset: offset.unwrap_or(0).cast_signed(),
+        }
+    });
+    v1::QueueActivity {
+        failures: r.failures.map(failures_to_proto),
+        workers: workers.collect(),
+        partitions: partitions.collect(),
+    }
+}
