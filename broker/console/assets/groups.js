@@ -4,6 +4,7 @@ import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
 import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
+import { groupFailures, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
 /** @param {Record<string, string>} filter */
 function groupList(filter, options) {
@@ -13,7 +14,7 @@ function groupList(filter, options) {
     load: (state) => read("groups", { ...filter, ...state }),
     heads: [["Name", "name", "text"], "State", ["Members", "members"], ["Lag", "lag"], "Trend", ["Committed/s", "rate"]],
     row: (g) => [link("groups", g.name), g.members === 0 ? "empty" : g.settled ? "stable" : "rebalancing", count(g.members),
-      count(g.lag), trend(g.name, g.lag, g.earlierLag), count(g.recordsPerSecond)],
+      count(g.lag), trendOrStuck(trend(g.name, g.lag, g.earlierLag), g.stuck), count(g.recordsPerSecond)],
     ...options,
   });
 }
@@ -79,7 +80,7 @@ function shiftOffset(name, { topic, partition }) {
 export function group(name) {
   const [state, lag, trend] = [{ page: 0 }, backlog("Lag in records", name, () => page.redraw()), trends()];
   const row = (owner) => (p) => [link("topics", p.topic), p.partition, count(p.committed), count(p.end), count(p.lag),
-    p.trend, p.client ?? "none", !owner && p.committed != null && shiftOffset(name, p)];
+    partitionTrend(p), stalled(p.stalledMs), userText(p.client) ?? "none", !owner && p.committed != null && shiftOffset(name, p)];
   async function load() {
     const g = await read("group", { name, ...state });
     lag.add(g.lag);
@@ -87,11 +88,13 @@ export function group(name) {
   }
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
+    groupFailures(g),
     lag.chart(),
-    section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", "Consumer", ""], g.rows.map(row(g.owner))),
+    section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", numeric("No progress for"), "Consumer", ""],
+      g.rows.map(row(g.owner))),
       pager(state, g.total, page.refresh)),
     section("Members", g.members.length > 0
-      ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [m.client, m.instance, m.partitions, code(m.id)]))
+      ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [userText(m.client), m.instance, m.partitions, code(m.id)]))
       : muted("No consumer is running, so the lag can only grow.")),
   ]);
   return page;

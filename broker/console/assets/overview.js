@@ -1,8 +1,9 @@
 // The overview page.
 
 import { read, session } from "./api.js";
-import { code, h, live, muted, numeric, problem, section, table } from "./dom.js";
+import { code, h, live, muted, numeric, problem, section, show, table } from "./dom.js";
 import { age, bytes, count, duration, some } from "./format.js";
+import { stuckApplications } from "./progress.js";
 import { traffic } from "./traffic.js";
 
 /** The cluster's status costs a scan of all ledgers. */
@@ -31,7 +32,7 @@ function health(cluster) {
     [cluster.divergent, "ledger", "with replicas that differ"],
   ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
   if (problems.length + cluster.problems.length === 0) {
-    return h("p", { class: "health good" }, "Healthy: nothing keeps failing, every partition has an owner, and every ledger has all its replicas.");
+    return h("p", { class: "health good" }, "Healthy: no part of the cluster keeps failing, every partition has an owner, and every ledger has all its replicas.");
   }
   return h("div", {},
     h("p", { class: "health bad" }, problems.length > 0 ? `Needs attention: ${problems.join(", ")}.` : "Needs attention:"),
@@ -97,7 +98,7 @@ export function overview() {
     return read("cluster");
   }
   const cluster = live(load, (data) => {
-    summary.replaceChildren(health(data));
+    show(summary, [health(data), stuckApplications(data.stuck)]);
     return members(data, disks);
   }, { everyMs: STATUS_MS, failed: () => summary.replaceChildren(h("p", { class: "health bad" }, "The cluster's health is unknown.")) });
   return [summary, traffic(), cluster, section("Open transactions", live(() => read("transactions"), transactions))];

@@ -8,6 +8,7 @@ import { bindingsOf, stopped, warning } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 import { policyLink } from "./policies.js";
+import { queueProgress, trendOrStuck } from "./progress.js";
 import { changeSetting } from "./settings.js";
 
 /** The state that `tidemill queue list` shows. @param {{state: string}} queue */
@@ -21,7 +22,8 @@ function queueList(filter, options) {
     load: (state) => read("queues", { ...filter, ...state }),
     heads: [["Name", "name", "text"], "Type", "State", ["Available", "available"], "Trend", ["In flight", "in-flight"], ["Delayed", "delayed"], ["Oldest", "oldest"],
       ["Dead-lettered", "dead-lettered"], ["Size", "size"], ["Written/s", "rate"], ["Acknowledged/s", "acknowledged"]],
-    row: (q) => [link("queues", q.name), q.fifo ? "FIFO" : "standard", queueState(q), count(q.available), trend(q.name, q.available, q.earlierAvailable),
+    row: (q) => [link("queues", q.name), q.fifo ? "FIFO" : "standard", queueState(q), count(q.available),
+      trendOrStuck(trend(q.name, q.available, q.earlierAvailable), q.stuck),
       count(q.inFlight), count(q.delayed), age(q.oldestMs), count(q.deadLettered), bytes(q.storedBytes), count(q.writtenPerSecond), count(q.acknowledgedPerSecond)],
     ...options,
   });
@@ -93,6 +95,7 @@ export function queue(name) {
       ["Delivery limit", q.maxDeliveries ?? "none"],
       ["Topics", q.topics.map((topic) => [link("topics", topic), " "])],
     ])),
+    queueProgress(q.work),
     !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
     depth.chart(),
   ]);

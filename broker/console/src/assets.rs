@@ -30,6 +30,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "mirrors.js": SCRIPT,
     "overview.js": SCRIPT,
     "policies.js": SCRIPT,
+    "progress.js": SCRIPT,
     "queues.js": SCRIPT,
     "record.js": SCRIPT,
     "records.js": SCRIPT,

@@ -567,6 +567,25 @@ test("a worker is shown on its queue and among the connections until it stops", 
   await see("No open connection receives from this queue.");
 });
 
+test("a job that keeps failing is shown with its error as text, and the cluster stays healthy", async () => {
+  cli(["queue", "create", "poisoned"]);
+  cli(["queue", "send", "poisoned", "job"]);
+  for (let failures = 0; failures < 10; failures++) {
+    const receipt = cli(["queue", "receive", "poisoned", "--wait=60s", "-o", "receipt"]).trim();
+    cli(["queue", "release", "poisoned", receipt, "--delay=0s", `--error=${HOSTILE}`]);
+  }
+  await page.goto(`${cluster.url}queues?search=poisoned`);
+  await rowWith("poisoned").getByText("stuck").waitFor();
+  await page.goto(cluster.url);
+  await see("Stuck applications");
+  await see("Healthy:");
+  await click("link", "poisoned");
+  await rowWith("poisoned/0").filter({ has: page.getByRole("cell", { name: "10", exact: true }) }).getByText(HOSTILE).waitFor();
+  assert.equal(await page.locator("main td img").count(), 0);
+  await screenshot("stuck-queue");
+  cli(["queue", "delete", "poisoned", "--yes"]);
+});
+
 const rowWith = (text) => page.getByRole("row").filter({ hasText: text });
 const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true }).waitFor();
 

@@ -26,6 +26,7 @@ mod orphan;
 mod own_thread;
 mod owner;
 pub mod policy;
+mod progress;
 pub mod queue;
 mod quorum;
 mod quorum_members;

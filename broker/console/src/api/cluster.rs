@@ -6,15 +6,16 @@ use serde_json::{Value, json};
 use tidemill_broker_core::{api::TrafficPoint, names::address};
 use tidemill_types::MemberRole;
 
-use super::{Call, PAGE, Reply, lists};
+use super::{Call, PAGE, Reply, lists, progress};
 
 pub(super) async fn status(call: &Call<'_>) -> Reply {
-    let (status, problems) = futures::future::join(
+    let (status, problems, stuck) = futures::future::join3(
         call.broker.admin().cluster_status(&call.ctx),
         call.broker.diagnostics().problems(&call.ctx),
+        call.broker.statistics().stuck_applications(&call.ctx),
     )
     .await;
-    let (status, problems) = (status?, problems?);
+    let (status, problems, stuck) = (status?, problems?, stuck?);
     let members = |role| -> Vec<Value> {
         let mut members: Vec<_> = status.members.iter().filter(|(m, _)| m.role == role).collect();
         members.sort_by_key(|(m, _)| &m.name);
@@ -44,6 +45,7 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "quorumTimeMs": status.quorum_time_ms,
         "divergent": status.repair.map_or(0, |r| r.divergent),
         "problems": problems.iter().map(|p| &p.message).collect::<Vec<_>>(),
+        "stuck": progress::stuck(&stuck),
         "brokers": members(MemberRole::Broker),
         "bookies": members(MemberRole::Bookie),
         "quorum": status.quorum.iter().map(voter).collect::<Vec<_>>(),

@@ -11,7 +11,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::ErrorCode;
 
-use super::{Call, PAGE, Reply, lists, records::position};
+use super::{Call, PAGE, Reply, lists, progress, records::position};
 
 /// `None` if the lag of any partition is unknown.
 fn lag(group: &GroupOverview) -> Option<i64> {
@@ -22,7 +22,10 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
     let page = call.broker.statistics().groups(&call.ctx, lists::topic(call), &query).await?;
     let listed: Vec<&str> = page.rows.iter().map(|g| g.name.as_str()).collect();
-    let earlier = call.broker.statistics().earlier_backlogs(&call.ctx, lists::topic(call), &listed).await?;
+    let statistics = call.broker.statistics();
+    let earlier = statistics.earlier_backlogs(&call.ctx, lists::topic(call), &listed);
+    let (earlier, stuck) =
+        futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
     let row = |g: &GroupStatistics| {
         json!({
             "name": g.name,
@@ -30,6 +33,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
             "settled": g.settled,
             "lag": g.lag,
             "earlierLag": earlier.get(&g.name),
+            "stuck": progress::is_stuck(&stuck, &g.name),
             "recordsPerSecond": g.records_per_second,
         })
     };
@@ -49,15 +53,29 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
             "lag": p.lag,
             "earlierLag": earlier.get(&(p.topic.clone(), p.partition)),
             "client": group.members.iter().find(|m| Some(&m.id) == p.member.as_ref()).map(|m| &m.client),
+            "stalledMs": p.stalled_ms,
+            "paused": p.paused,
+            "failures": progress::failures(p.failures.as_ref()),
         })
     };
-    let members = group.members.iter().take(1_000).map(
-        |m| json!({ "id": m.id, "client": m.client, "instance": m.instance, "partitions": m.partitions }),
-    );
+    let members = group.members.iter().take(1_000).map(|m| {
+        json!({
+            "id": m.id,
+            "client": m.client,
+            "instance": m.instance,
+            "partitions": m.partitions,
+            "failures": progress::failures(m.failures.as_ref()),
+        })
+    });
+    // They may be on any page of the partitions.
+    let mut failing: Vec<_> = group.partitions.iter().filter(|p| p.failures.is_some()).collect();
+    failing.sort_by_key(|p| std::cmp::Reverse(p.stalled_ms));
     Ok(json!({
         "owner": group.owner,
         "lag": lag(&group),
         "members": members.collect::<Vec<_>>(),
+        "failing": failing.iter().take(PAGE).copied().map(row).collect::<Vec<_>>(),
+        "failingTotal": failing.len(),
         "total": group.partitions.len(),
         "rows": group.partitions.iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Vec<_>>(),
     }))

@@ -10,6 +10,7 @@ mod messages;
 mod mirrors;
 mod names;
 mod policies;
+mod progress;
 mod queues;
 mod records;
 mod settings;

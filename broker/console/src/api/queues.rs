@@ -10,7 +10,7 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::{Call, Reply, lists, names::Names};
+use super::{Call, Reply, lists, names::Names, progress};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -36,10 +36,14 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
     let page = call.broker.statistics().queues(&call.ctx, lists::topic(call), &query).await?;
     let listed: Vec<&str> = page.rows.iter().map(|q| q.info.name.as_str()).collect();
-    let earlier = call.broker.statistics().earlier_backlogs(&call.ctx, None, &listed).await?;
+    let statistics = call.broker.statistics();
+    let earlier = statistics.earlier_backlogs(&call.ctx, None, &listed);
+    let (earlier, stuck) =
+        futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
     let with_figures = |q: &QueueStatistics| {
         let mut value = row(&q.info, q.stats);
         value["earlierAvailable"] = json!(earlier.get(&q.info.name));
+        value["stuck"] = json!(progress::is_stuck(&stuck, &q.info.name));
         value["storedBytes"] = json!(q.stored_bytes);
         value["writtenPerSecond"] = json!(q.written_per_second);
         value["acknowledgedPerSecond"] = json!(q.acknowledged_per_second);
@@ -55,6 +59,8 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (queue, accounts) = call.broker.queues().admin().queue_accounts(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(accounts.stats));
+    let work = call.broker.queues().admin().work_report(&call.ctx, &queue.name).await?;
+    reply["work"] = json!(work.as_ref().map(progress::work));
     reply["overflowed"] = json!(accounts.overflowed);
     reply["maxLength"] = json!(queue.options.max_length);
     reply["maxLengthBytes"] = json!(queue.options.max_length_bytes);

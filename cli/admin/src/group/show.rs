@@ -13,7 +13,7 @@ use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
 use super::retention;
-use crate::queue;
+use crate::{progress, queue};
 
 /// Queues that `list` describes at once.
 const CONCURRENCY: usize = 16;
@@ -135,6 +135,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         text.push('\n');
         text += &table::columns(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"], offsets);
     }
+    text += &progress::of_group(&d);
     let parts = |all: &[v1::AssignedPartition]| -> Vec<Value> {
         all.iter().map(|p| json!({"topic": p.topic, "partition": p.partition})).collect()
     };
@@ -145,11 +146,13 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         "members": d.members.iter().map(|m| json!({
             "id": m.id, "instance": m.instance, "client": m.client, "epoch": m.epoch, "away": m.away,
             "assigned": parts(&m.assigned), "revoking": parts(&m.revoking), "target": parts(&m.target),
+            "failures": progress::failures_json(m.failures.as_ref()),
         })).collect::<Vec<_>>(),
         "offsets": d.offsets.iter().map(|o| json!({
             "topic": o.topic, "partition": o.partition, "committed": or_null(o.committed),
             "logStart": or_null(o.log_start), "logEnd": or_null(o.log_end), "lag": or_null(o.lag),
             "member": o.member, "commitTimeMs": o.commit_time_ms, "metadata": o.metadata,
+            "stalledMs": o.stalled_ms, "paused": o.paused, "failures": progress::failures_json(o.failures.as_ref()),
         })).collect::<Vec<_>>(),
     });
     table::object(form, &s.name, &text, &value)

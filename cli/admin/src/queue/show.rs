@@ -229,5 +229,9 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
     }
     let mut value = json_of(queue);
     value["consumers"] = json!(consumers);
+    if let Some(activity) = &queue.activity {
+        text.push_str(&crate::progress::of_queue(activity));
+        value["activity"] = crate::progress::queue_json(activity);
+    }
     table::object(form, &queue.name, &text, &value)
 }

@@ -1,0 +1,61 @@
+// The failures and stalls of applications. Names and errors come from users' programs, so they only become text nodes.
+
+import { h, link, muted, numeric, section, table } from "./dom.js";
+import { age, count, duration, some, visible } from "./format.js";
+
+/** A shorter time without progress is only the time between two commits. */
+const NOTABLE_STALL_MS = 10_000;
+
+const failureHeads = () => [numeric("Failures"), "Last failure", "Last error"];
+const warn = (text) => h("strong", { class: "bad" }, text);
+const place = (p) => `${p.topic}/${p.partition}`;
+
+/** @param {string | null} text */
+export const userText = (text) => text && h("bdi", {}, visible(text));
+
+/** @param {number | null} ms */
+export const stalled = (ms) => (ms >= NOTABLE_STALL_MS ? duration(ms) : "");
+
+function failureCells(failures) {
+  if (!failures) return [0, "", ""];
+  return [count(failures.count), `${age(failures.lastMs)} ago`, failures.lastError ? userText(failures.lastError) : h("span", { class: "muted" }, "not given, or hidden from you")];
+}
+
+/** The trend of a group or a queue in a list. A backlog that stays the same is not steady if its application is stuck. */
+export const trendOrStuck = (trend, isStuck) => (isStuck ? warn("stuck") : trend);
+
+/** The same for one partition of a group. */
+export function partitionTrend(p) {
+  if (p.paused) return "paused";
+  if (p.failures) return warn("failing");
+  return p.client != null && p.stalledMs >= NOTABLE_STALL_MS ? warn("stalled") : p.trend;
+}
+
+export function groupFailures({ failing, failingTotal, members }) {
+  const failed = members.filter((m) => m.failures);
+  return failing.length + failed.length > 0 && section("Failures",
+    failing.length > 0 && table(["Failing partition", numeric("No progress for"), ...failureHeads()],
+      failing.map((p) => [place(p), duration(p.stalledMs), ...failureCells(p.failures)])),
+    failingTotal > failing.length && muted(`${some(failingTotal, "partition")} are failing in all.`),
+    failed.length > 0 && table(["Member", ...failureHeads()], failed.map((m) => [userText(m.client), ...failureCells(m.failures)])));
+}
+
+/** `work` is null if the queue's coordinator runs an older version. */
+export function queueProgress(work) {
+  if (!work) return null;
+  const partitions = work.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS);
+  const workers = work.workers.map((w) => [userText(w.name), ...failureCells(w.failures)]);
+  if (work.failures) workers.unshift([h("span", { class: "muted" }, "All workers"), ...failureCells(work.failures)]);
+  return partitions.length + workers.length > 0 && section("Progress",
+    partitions.length > 0 && table(["Partition", numeric("No progress for"), numeric("Worst message"), ...failureHeads()],
+      partitions.map((p) => [place(p), duration(p.stalledMs), p.offset != null && `offset ${p.offset}`, ...failureCells(p.failures)])),
+    workers.length > 0 && table(["Worker", ...failureHeads()], workers));
+}
+
+/** The notice on the overview. A stuck application does not make the cluster unhealthy. */
+export function stuckApplications({ rows, total }) {
+  return total > 0 && section("Stuck applications",
+    table(["Name", "Kind", numeric("No progress for"), numeric("Failures of one record")],
+      rows.map((s) => [link(s.isQueue ? "queues" : "groups", s.name), s.isQueue ? "queue" : "group", stalled(s.stalledMs), count(s.failures)])),
+    total > rows.length && muted(`${some(total, "application")} are stuck in all.`));
+}
