@@ -83,3 +83,28 @@ tests:
               summary: Some topics or queues are still held a day after a restore, so their limits delete nothing.
               runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
       - {alertname: TidemillRestoreHoldRemains, eval_time: 18m, exp_alerts: []}
+  - name: A stalled group and a queue with a failing message each alert once, until they make progress.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_group_stalled_seconds{tidemill_dev_cluster="a", member="broker-0", group="billing"}
+        values: 0+60x20 0x5
+      - series: tidemill_broker_group_stalled_seconds{tidemill_dev_cluster="a", member="broker-0", group="slow"}
+        values: 540x25
+      - series: tidemill_broker_queue_stalled_seconds{tidemill_dev_cluster="a", member="broker-1", queue="jobs"}
+        values: 0x15 900x4 0x5
+      - series: tidemill_broker_queue_worst_message_failures{tidemill_dev_cluster="a", member="broker-1", queue="jobs"}
+        values: 10+2x20 0x5
+    alert_rule_test:
+      - {alertname: TidemillApplicationIsStuck, eval_time: 10m, exp_alerts: []}
+      - alertname: TidemillApplicationIsStuck
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
+            exp_annotations:
+              summary: The application that reads billing makes no progress, or keeps failing on a message.
+              runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, queue: jobs}
+            exp_annotations:
+              summary: The application that reads jobs makes no progress, or keeps failing on a message.
+              runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+      - {alertname: TidemillApplicationIsStuck, eval_time: 23m, exp_alerts: []}

@@ -200,6 +200,17 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is more than 100,000 records behind."
           runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh
+      - alert: TidemillApplicationIsStuck
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_stalled_seconds) > 600
+          or max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_stalled_seconds) > 600
+          or max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_worst_message_failures) >= 25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The application that reads {{ $labels.group }}{{ $labels.queue }} makes no progress, or keeps failing on a message."
+          runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
       - alert: TidemillQueueIsStale
         expr: >-
           max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_oldest_message_seconds) > 3600
