@@ -11,7 +11,11 @@ use std::{
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{command::program, http, members, mount::Mount};
+use crate::{
+    command::{program, program_at},
+    http, members,
+    mount::Mount,
+};
 
 /// What to start.
 #[derive(Clone, Debug)]
@@ -49,6 +53,8 @@ pub struct Cluster {
     /// Further arguments and variables of `tidemill up`.
     args: Vec<String>,
     env: Vec<(String, String)>,
+    /// Replaces the binary under test.
+    binary: Option<PathBuf>,
 }
 
 /// A debug build on a loaded machine is slow; a test that waits longer than this has found a hang.
@@ -69,6 +75,7 @@ impl Cluster {
             up: None,
             args: Vec::new(),
             env: Vec::new(),
+            binary: None,
         })
     }
 
@@ -131,6 +138,17 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Starts a cluster of another binary, such as that of an earlier release.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub fn with_binary(options: Options, binary: PathBuf) -> Result<Self> {
+        let mut cluster = Self::new(tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?, options)?;
+        cluster.binary = Some(binary);
+        cluster.up()?;
+        Ok(cluster)
+    }
+
     /// Replaces the further arguments of the next [`Cluster::up`].
     pub fn set_args(&mut self, args: &[&str]) {
         self.args = args.iter().map(|&arg| arg.to_owned()).collect();
@@ -153,7 +171,7 @@ impl Cluster {
         let log = File::options().create(true).append(true).open(self.root().join("up.log"))?;
         let o = &self.options;
         let has_own_count = o.set.iter().chain(&self.args).any(|arg| arg.contains("internal-partitions"));
-        let mut command = program()?;
+        let mut command = self.binary.as_deref().map_or_else(program, |binary| Ok(program_at(binary)))?;
         command
             .arg("up")
             .args(o.processes.then_some("--processes"))

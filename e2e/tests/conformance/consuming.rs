@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
-    history::{check_exactly_once, handled, number},
+    history::{check_exactly_once, handled, most_running, number},
     program::{Program, until},
     session::{Session, key_of, on_small_cluster},
 };
@@ -16,6 +16,8 @@ use crate::{
 struct BusyGroup<'a> {
     session: &'a Session,
     topic: String,
+    /// The members' arguments, besides their role, topic and group.
+    options: Value,
     produced: usize,
     running: Vec<Program>,
     stopped: Vec<Program>,
@@ -26,9 +28,7 @@ impl BusyGroup<'_> {
     const BACKLOG: usize = 200;
 
     fn add_member(&mut self) -> Result<()> {
-        let arguments =
-            json!({"role": "consume", "topics": [self.topic], "group": self.topic, "handler_ms": 20});
-        self.running.push(self.session.start(&arguments)?);
+        self.running.push(self.session.consume(&self.topic, self.options.clone())?);
         Ok(())
     }
 
@@ -85,21 +85,52 @@ impl BusyGroup<'_> {
     }
 }
 
+/// Grows a busy group from one member to `size`, stops them one by one, and checks that each record was handled once.
+fn scale_out_and_in(session: &Session, size: usize, options: Value) -> Result<Vec<Program>> {
+    const PARTITIONS: usize = 3;
+    let topic = session.topic("orders", &format!("--partitions {PARTITIONS}"))?;
+    let mut group =
+        BusyGroup { session, topic, options, produced: 0, running: Vec::new(), stopped: Vec::new() };
+    group.add_member()?;
+    group.wait_for_progress(PARTITIONS)?;
+    (1..size).try_for_each(|_| group.add_member())?;
+    while !group.running.is_empty() {
+        group.wait_for_progress(PARTITIONS)?;
+        group.remove_member()?;
+    }
+    check_exactly_once(session, &group.topic, &group.stopped, group.produced)?;
+    Ok(group.stopped)
+}
+
 #[test]
 fn scaling_out_and_in_repeats_nothing() -> Result<()> {
-    const PARTITIONS: usize = 3;
+    on_small_cluster(|session| scale_out_and_in(session, 3, json!({"handler_ms": 20})).map(drop))
+}
+
+#[test]
+fn a_rebalance_amid_concurrent_lists_repeats_nothing() -> Result<()> {
     on_small_cluster(|session| {
-        let topic = session.topic("orders", &format!("--partitions {PARTITIONS}"))?;
-        let mut group = BusyGroup { session, topic, produced: 0, running: Vec::new(), stopped: Vec::new() };
-        group.add_member()?;
-        group.wait_for_progress(PARTITIONS)?;
-        group.add_member()?;
-        group.add_member()?;
-        while !group.running.is_empty() {
-            group.wait_for_progress(PARTITIONS)?;
-            group.remove_member()?;
+        let options = json!({"handler_ms": 100, "concurrency": 2, "batch_size": 5, "report_starts": true});
+        for member in scale_out_and_in(session, 2, options)? {
+            let lengths: BTreeSet<usize> = member.all("batch").iter().map(|list| list.count).collect();
+            ensure!(
+                !lengths.contains(&0) && lengths.last() == Some(&5),
+                "the lists had the lengths {lengths:?}"
+            );
+            ensure!(most_running(&member)? <= 2, "more than 2 handlers ran at once");
         }
-        check_exactly_once(session, &group.topic, &group.stopped, group.produced)
+        Ok(())
+    })
+}
+
+#[test]
+fn a_rebalance_amid_concurrent_handlers_repeats_nothing() -> Result<()> {
+    on_small_cluster(|session| {
+        let options = json!({"handler_ms": 40, "concurrency": 3, "report_starts": true});
+        let first = scale_out_and_in(session, 3, options)?.remove(0);
+        let most = most_running(&first)?;
+        ensure!((2..=3).contains(&most), "{most} handlers ran at once");
+        Ok(())
     })
 }
 

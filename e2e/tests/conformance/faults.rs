@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemill_e2e::{Cluster, Options};
 
 use crate::{
-    history::{TRACEPARENT, by_key, check_at_least_once, stored, wait_until_handled},
+    history::{TRACEPARENT, by_key, check_at_least_once, check_read, stored, wait_until_handled},
     program::{Program, until},
     proxy::Proxy,
     publisher::Publisher,
@@ -149,6 +149,57 @@ fn killed_brokers_lose_nothing_and_a_transformation_runs_exactly_once() -> Resul
         let untraced = copies.iter().find(|copy| !copy.headers.contains(TRACEPARENT));
         ensure!(untraced.is_none(), "no traceparent: {untraced:?}");
         Ok(())
+    })
+    .map(drop)
+}
+
+/// Each tick's records fill a request of their own, so four requests are in flight when their broker dies.
+#[test]
+fn killed_brokers_lose_nothing_of_four_requests_in_flight_and_a_reader_repeats_nothing() -> Result<()> {
+    let cluster = Cluster::start(Options { brokers: 2, processes: true, ..small() })?;
+    let sessions = Session::all(&format!("{},127.0.0.1:{}", cluster.address(), cluster.port("broker-1")?))?;
+    let mut states = each(&sessions, |session| {
+        let topic = session.topic("orders", "--partitions 4")?;
+        let publisher = Publisher::start(session, json!({"topic": topic, "report_counters": true}))?;
+        let consumer =
+            session.consume(&topic, json!({"concurrency": 4, "batch_size": 10, "report_counters": true}))?;
+        Ok((publisher, consumer, session.start(&json!({"role": "read", "topic": topic}))?))
+    })?;
+    let catch_up = |(publisher, consumer, reader): &mut (Publisher, Program, Program)| {
+        publisher.send(16)?;
+        publisher.all_written()?;
+        wait_until_handled(consumer, publisher.sent)?;
+        reader.wait_for(publisher.sent, "record")
+    };
+    for broker in ["broker-0", "broker-1"] {
+        each_with(&sessions, &mut states, |_, state| catch_up(state))?;
+        cluster.freeze("bookie-0")?;
+        each_with(&sessions, &mut states, |_, (publisher, ..)| {
+            for _ in 0..10 {
+                publisher.send_sizes(&[32 << 10; 10])?;
+                thread::park_timeout(Duration::from_millis(100));
+            }
+            Ok(())
+        })?;
+        let killed = cluster.pid(broker)?;
+        cluster.kill(broker)?;
+        cluster.thaw("bookie-0")?;
+        cluster.restarted(broker, killed)?;
+    }
+    each_with(&sessions, states, |session, mut state| {
+        catch_up(&mut state)?;
+        let (mut publisher, mut consumer, mut reader) = state;
+        let records = publisher.finish(session)?;
+        consumer.terminate()?;
+        reader.terminate()?;
+        let (published, reconnects) =
+            (publisher.program.counters()?.published, consumer.counters()?.reconnects);
+        ensure!(
+            published == records.len() && reconnects > 0,
+            "{published} published, and {reconnects} reconnects"
+        );
+        check_at_least_once(&consumer, &records)?;
+        check_read(&reader, &records)
     })
     .map(drop)
 }

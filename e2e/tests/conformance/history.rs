@@ -53,6 +53,37 @@ pub(crate) fn number(event: &Event) -> Result<usize> {
     event.value.parse().with_context(|| format!("the value of {event:?}"))
 }
 
+/// The most handlers that ran at once in a consumer with the argument `report_starts`. It fails if two shared a partition.
+pub(crate) fn most_running(consumer: &Program) -> Result<usize> {
+    let (mut busy, mut most) = (BTreeSet::new(), 0);
+    for event in consumer.events() {
+        if event.event == "started" {
+            ensure!(
+                busy.insert(event.partition),
+                "{event:?} came while the partition's previous handler ran"
+            );
+            most = most.max(event.running);
+        } else if event.event == "handled" || event.event == "failed" {
+            busy.remove(&event.partition);
+        }
+    }
+    Ok(most)
+}
+
+/// Checks that a reader without a group got exactly these records, and each partition's in order.
+pub(crate) fn check_read(reader: &Program, records: &[Stored]) -> Result<()> {
+    let mut read = Vec::new();
+    for event in reader.all("record") {
+        read.push((event.partition, event.offset, number(event)?));
+    }
+    // This sort is stable, so it hides no wrong order within a partition.
+    read.sort_by_key(|(partition, ..)| *partition);
+    let mut expected: Vec<_> = records.iter().map(|r| (r.partition, r.offset, r.number)).collect();
+    expected.sort_unstable();
+    ensure!(read == expected, "it read {read:?} instead of {expected:?}");
+    Ok(())
+}
+
 /// Waits until a consumer or a worker has handled each of the first `count` records at least once.
 pub(crate) fn wait_until_handled(program: &mut Program, count: usize) -> Result<()> {
     until(&format!("{count} records to be handled"), || {

@@ -12,6 +12,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
+use serde_json::json;
 
 /// Only a hang takes this long. It is above the libraries' delivery timeout, so that their own error shows first.
 const LIMIT: Duration = Duration::from_secs(150);
@@ -49,6 +50,17 @@ pub(crate) struct Event {
     pub(crate) subcode: String,
     pub(crate) retryable: bool,
     pub(crate) ok: bool,
+    /// The length of a list.
+    pub(crate) count: usize,
+    pub(crate) running: usize,
+    pub(crate) timestamp_ms: i64,
+    pub(crate) headers: serde_json::Value,
+    /// The library's counters.
+    pub(crate) published: usize,
+    pub(crate) handled: usize,
+    pub(crate) handler_failures: usize,
+    pub(crate) dead_letters: usize,
+    pub(crate) reconnects: usize,
 }
 
 /// A child process, which is killed when the value is dropped.
@@ -129,6 +141,27 @@ impl Program {
     /// Waits until there are at least `count` events of one kind.
     pub(crate) fn wait_for(&mut self, count: usize, kind: &str) -> Result<()> {
         until(&format!("{count} `{kind}` events"), || Ok(self.poll()?.all(kind).len() >= count))
+    }
+
+    /// The event `counters` of a program that has exited.
+    pub(crate) fn counters(&self) -> Result<&Event> {
+        self.all("counters").pop().context("the program has reported no counters")
+    }
+
+    /// Pauses or resumes a partition in a consumer with the argument `commands`, and waits until it has called the library.
+    pub(crate) fn command(&mut self, command: &str, topic: &str, partition: u32) -> Result<()> {
+        let (line, done) =
+            (json!({"command": command, "topic": topic, "partitions": [partition]}), format!("{command}d"));
+        let before = self.poll()?.all(&done).len();
+        self.write(&format!("{line}\n"))?;
+        self.wait_for(before + 1, &done)
+    }
+
+    /// The most memory that the running program has had, in MiB.
+    pub(crate) fn peak_mib(&self) -> Result<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.process.0.id()))?;
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
+        Ok(peak.trim_end_matches("kB").trim().parse::<u64>()? / 1_024)
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {

@@ -13,11 +13,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidemill_e2e::{Cluster, Options};
 
-use crate::program::Program;
+use crate::program::{Program, until};
 
 const LANGUAGES: [&str; 4] = ["go", "python", "java", "typescript"];
 const CLI_LIMIT: Duration = Duration::from_secs(150);
@@ -119,6 +119,14 @@ impl Session {
         Program::start(&mut command, &self.folder().join(format!("{number}-{role}")))
     }
 
+    /// Starts a consumer of `topic` in the group of the same name, with further arguments.
+    pub(crate) fn consume(&self, topic: &str, mut arguments: Value) -> Result<Program> {
+        arguments["role"] = json!("consume");
+        arguments["topics"] = json!([topic]);
+        arguments["group"] = json!(topic);
+        self.start(&arguments)
+    }
+
     /// Runs a CLI command whose arguments contain no spaces, and returns its output.
     pub(crate) fn cli(&self, line: &str) -> Result<String> {
         self.cli_with_input(line, "")
@@ -153,6 +161,38 @@ impl Session {
     pub(crate) fn produce(&self, topic: &str, numbers: Range<usize>) -> Result<()> {
         let input: String = numbers.map(|number| format!("{}:{number}\n", key_of(number))).collect();
         self.cli_with_input(&format!("produce {topic} --key-separator :"), &input).map(drop)
+    }
+
+    /// Like [`Session::produce`], but each number goes to the partition that is its remainder.
+    pub(crate) fn produce_in_turn(
+        &self,
+        topic: &str,
+        numbers: Range<usize>,
+        partitions: usize,
+    ) -> Result<()> {
+        let line = |number: usize| {
+            let record =
+                json!({"key": key_of(number), "value": number.to_string(), "partition": number % partitions});
+            format!("{record}\n")
+        };
+        self.cli_with_input(&format!("produce {topic} --json"), &numbers.map(line).collect::<String>())
+            .map(drop)
+    }
+
+    /// Repeats a `describe` command until its JSON is as expected, and returns that.
+    pub(crate) fn described(&self, line: &str, is_expected: impl Fn(&Value) -> bool) -> Result<Value> {
+        let mut last = Value::Null;
+        let waited = until(line, || {
+            last = self.cli_json(line)?;
+            if is_expected(&last) {
+                return Ok(true);
+            }
+            // Each look starts the CLI, which would take the CPU from the programs.
+            thread::park_timeout(Duration::from_millis(400));
+            Ok(false)
+        });
+        waited.with_context(|| format!("the last description is {last}"))?;
+        Ok(last)
     }
 
     /// The end of what each program has written.

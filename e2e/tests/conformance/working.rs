@@ -131,3 +131,37 @@ fn a_handler_is_cancelled_when_its_lease_is_lost() -> Result<()> {
         worker.terminate()
     })
 }
+
+#[test]
+fn a_worker_with_prefetch_is_shown_by_name_with_the_message_that_keeps_failing() -> Result<()> {
+    on_small_cluster(|session| {
+        let queue = session.queue("jobs", "--fifo --lease 5m")?;
+        session.produce(&queue, 0..32)?;
+        // The message 18 waits behind the failing one.
+        let mut worker = session.start(&json!({
+            "role": "work", "queue": queue, "concurrency": 2, "prefetch": 6, "handler_ms": 20, "name": "mailer-0",
+            "fail_value": "2", "fail_text": "no such address", "report_counters": true,
+        }))?;
+        worker.wait_for(30, "handled")?;
+        let has_failed = |failures: &Value| {
+            failures["count"].as_u64() >= Some(2)
+                && failures["lastError"].as_str().is_some_and(|text| text.contains("no such address"))
+        };
+        session.described(&format!("queue describe {queue}"), |queue| {
+            let (worker, partitions) =
+                (&queue["activity"]["workers"][0], queue["activity"]["partitions"].as_array());
+            let is_worst = |partition: &Value| has_failed(&partition["worstMessage"]);
+            worker["name"] == "mailer-0"
+                && has_failed(&worker["failures"])
+                && partitions.is_some_and(|all| all.iter().any(is_worst))
+        })?;
+        worker.terminate()?;
+        ensure!(most_running(&worker) <= 2, "{} handlers ran at once", most_running(&worker));
+        let (counters, failed) = (worker.counters()?, worker.all("failed").len());
+        ensure!(
+            (counters.handled, counters.handler_failures) == (30, failed),
+            "{counters:?} after {failed} failures"
+        );
+        check_counts(session, &queue, 30)
+    })
+}
