@@ -75,7 +75,7 @@ check_failover() {
 # Takes the commands of the guides' programs, each quoted as one argument.
 check_guides() {
     python3 examples/check/guides.py --tidemill "$tidemill" \
-        --cafe "$1" --worker "$2" --transfer "$3" --request-reply "$4" --dead-letters "$5"
+        --cafe "$1" --worker "$2" --transfer "$3" --request-reply "$4" --dead-letters "$5" --loader "$6" --keyed "$7"
 }
 
 make_venv() {
@@ -146,7 +146,7 @@ run_go() {
     grep -Fx "invoice for book" <<<"$printed" || fail "quickstart did not finish its job: $printed"
     stop_cluster
     check_failover "${build@Q}/go/publish" "${build@Q}/go/consume"
-    check_guides "${build@Q}/go/"{cafe,worker,transfer,requestreply,deadletters}
+    check_guides "${build@Q}/go/"{cafe,worker,transfer,requestreply,deadletters,loader,keyed}
     TIDEMILL_BIN=$tidemill go -C examples/go test -buildvcs=false -vet=off -count=1 ./integration
 }
 
@@ -161,7 +161,7 @@ run_java() {
     export CLASSPATH="$build/java/classes:$build/java/lib/*"
     check_failover "java $options example."{Publish,Consume}
     # sdk/java/check.sh runs OrdersTest, because it has JUnit.
-    check_guides "java $options example."{Cafe,Worker,Transfer,RequestReply,DeadLetters}
+    check_guides "java $options example."{Cafe,Worker,Transfer,RequestReply,DeadLetters,Loader,Keyed}
 }
 
 run_node() {
@@ -174,7 +174,7 @@ run_node() {
     cp examples/node/*.ts examples/node/tsconfig.json "$build/node/src/"
     node "$tools/typescript-native/bin/tsc" -p "$build/node/src" --typeRoots "$tools/@types"
     check_failover "node ${dist@Q}/"{publish,consume}.js
-    check_guides "node ${dist@Q}/"{cafe,worker,transfer,request-reply,dead-letters}.js
+    check_guides "node ${dist@Q}/"{cafe,worker,transfer,request-reply,dead-letters,loader,keyed}.js
     TIDEMILL_BIN=$tidemill node --test "$dist/orders.test.js"
 }
 

@@ -5,6 +5,7 @@ docs.py runs the Python versions as the guides show them. These checks expect th
 
 import argparse
 import os
+import re
 import shlex
 import subprocess
 import tempfile
@@ -44,11 +45,12 @@ class Program:
                 raise CheckError(f"{process.args!r} exited with code {process.returncode}")
         return output.read_text()
 
-    def run_until(self, lines: list[str], *args: str) -> None:
-        """Run the program until it has printed these lines."""
+    def run_until(self, lines: list[str], *args: str) -> str:
+        """Run the program until it has printed these lines, and return them as it printed them."""
         with self.start(*args) as (process, output):
             wait_until(str(lines), lambda: process.poll() is not None or output.read_text().count("\n") >= len(lines))
         expect(output.read_text(), *lines)
+        return output.read_text()
 
     @contextmanager
     def start(self, *args: str) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
@@ -114,15 +116,37 @@ def dead_letters(program: Program) -> None:
     for topic in ("temperatures", "temperatures-dead"):
         program.cluster.cli("topic", "create", topic, "--partitions=1")
     program.produce("temperatures", "attic:21.5", "cellar:n/a", "hall:22.5")
-    lines = ["processed 21.5", "skipped temperatures/0@1", "processed 22.5"]
-    program.run_until(lines, program.server, "temperatures", "heating")
+    program.run_until(["processed 21.5", "processed 22.5"], program.server, "temperatures", "heating")
     dead = program.cluster.cli("consume", "temperatures-dead", "--until-end", "--output=%k %v %h")
-    expect(dead.partition(",error=")[0], "cellar n/a origin=temperatures/0@1")
+    if not re.fullmatch(r"cellar n/a .*tidemill-origin-offset=1,.*tidemill-last-error=.*not a number.*\n", dead):
+        raise CheckError(f"the dead letters are {dead!r}")
+
+
+def loader(program: Program) -> None:
+    """docs/guides/batches.md"""
+    for topic in ("sensor-readings", "sensor-readings-dead"):
+        program.cluster.cli("topic", "create", topic, "--partitions=2")
+    program.produce("sensor-readings", "attic:21.5", "attic:n/a", "attic:22.5", "cellar:9.5")
+    program.run_until(["stored 21.5", "stored 22.5", "stored 9.5"], program.server, "sensor-readings", "warehouse")
+    expect(program.cluster.cli("consume", "sensor-readings-dead", "--until-end", "--output=%k %v"), "attic n/a")
+
+
+def keyed(program: Program) -> None:
+    """docs/guides/order-by-key.md"""
+    program.cluster.cli("topic", "create", "account-events", "--partitions=1")
+    events = [f"account-{number % 20}:{number}" for number in range(100)]
+    program.produce("account-events", *events)
+    program.cluster.cli("queue", "create", "account-updates", "--topic=account-events", "--fifo")
+    lines = [event.replace(":", " ") for event in events]
+    printed = program.run_until(lines, program.server, "account-updates").splitlines()
+    # These sorts are stable, so each key's lines keep their order.
+    if sorted(printed, key=lambda line: line.split()[0]) != sorted(lines, key=lambda line: line.split()[0]):
+        raise CheckError(f"a key is out of order in {printed}")
 
 
 def main() -> None:
     """Run the checks at the same time, because each of them mostly waits."""
-    checks = [cafe, worker, transfer, request_reply, dead_letters]
+    checks = [cafe, worker, transfer, request_reply, dead_letters, loader, keyed]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tidemill", type=Path, required=True, help="the tidemill binary")
     for check in checks:

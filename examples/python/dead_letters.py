@@ -1,21 +1,20 @@
-"""Prints a topic's numbers, and copies other records to TOPIC-dead. Usage: dead_letters.py SERVER TOPIC GROUP"""
+"""Prints a topic's numbers, and moves other records to TOPIC-dead. Usage: dead_letters.py SERVER TOPIC GROUP"""
 
 import sys
-from functools import partial
 
 import tidemill
 
 
-def handle(client: tidemill.Client, record: tidemill.Record) -> None:
+def handle(record: tidemill.Record) -> None:
     try:
         number = float(record.value or b"")
-    except ValueError as error:
-        origin = f"{record.topic}/{record.partition}@{record.offset}"
-        headers = [*record.headers, ("origin", origin.encode()), ("error", str(error).encode()[:1000])]
-        client.publish(f"{record.topic}-dead", record.value, key=record.key, headers=headers)
-        print("skipped", origin, flush=True)
-    else:
-        print("processed", number, flush=True)
+    except ValueError:
+        raise tidemill.Reject("not a number") from None
+    print("processed", number, flush=True)
+
+
+def consume(client: tidemill.Client, topic: str, group: str) -> None:
+    client.consume(topic, group=group, handler=handle, dead_letter_topic=f"{topic}-dead", max_attempts=1000)
 
 
 def main() -> None:
@@ -24,7 +23,7 @@ def main() -> None:
     server, topic, group = sys.argv[1:]
     with tidemill.connect(server) as client:
         client.stop_on_signals()
-        client.consume(topic, group=group, handler=partial(handle, client))
+        consume(client, topic, group)
 
 
 if __name__ == "__main__":

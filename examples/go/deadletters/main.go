@@ -1,4 +1,4 @@
-// Prints a topic's numbers, and copies other records to TOPIC-dead.
+// Prints a topic's numbers, and moves other records to TOPIC-dead.
 //
 //	go run ./deadletters SERVER TOPIC GROUP
 package main
@@ -16,29 +16,18 @@ import (
 	tidemill "tidemill.dev/sdk/go"
 )
 
-func handle(ctx context.Context, client *tidemill.Client, record tidemill.ConsumedRecord) error {
-	number, invalid := strconv.ParseFloat(string(record.Value), 64)
-	if invalid == nil {
-		fmt.Println("processed", number)
-		return nil
+func handle(_ context.Context, record tidemill.ConsumedRecord) error {
+	number, err := strconv.ParseFloat(string(record.Value), 64)
+	if err != nil {
+		return tidemill.Reject(errors.New("not a number"))
 	}
-	origin := fmt.Sprintf("%s/%d@%d", record.Topic, record.Partition, record.Offset)
-	headers := append(record.Headers,
-		tidemill.Header{Key: "origin", Value: []byte(origin)},
-		tidemill.Header{Key: "error", Value: fmt.Appendf(nil, "%.1000s", invalid)})
-	dead := tidemill.Record{Key: record.Key, Value: record.Value, Headers: headers}
-	if _, err := client.Publish(ctx, record.Topic+"-dead", dead); err != nil {
-		return err
-	}
-	fmt.Println("skipped", origin)
+	fmt.Println("processed", number)
 	return nil
 }
 
 func consume(ctx context.Context, client *tidemill.Client, topic, group string) error {
-	config := tidemill.ConsumeConfig{Topics: []string{topic}, Group: group}
-	return client.Consume(ctx, config, func(ctx context.Context, record tidemill.ConsumedRecord) error {
-		return handle(ctx, client, record)
-	})
+	config := tidemill.ConsumeConfig{Topics: []string{topic}, Group: group, DeadLetterTopic: topic + "-dead", MaxAttempts: 1000}
+	return client.Consume(ctx, config, handle)
 }
 
 func main() {

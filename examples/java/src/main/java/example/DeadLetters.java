@@ -1,28 +1,28 @@
 package example;
 
 import dev.tidemill.Client;
-import dev.tidemill.Message;
+import dev.tidemill.ConsumeOptions;
+import dev.tidemill.Job;
 import dev.tidemill.Received;
 import dev.tidemill.Settings;
 import java.util.Objects;
 
-/** Prints a topic's numbers, and copies other records to TOPIC-dead. */
+/** Prints a topic's numbers, and moves other records to TOPIC-dead. */
 public final class DeadLetters {
   private DeadLetters() {}
 
-  static void handle(Client client, Received record) throws InterruptedException {
+  static void handle(Received record) {
     try {
       System.out.println("processed " + Double.parseDouble(Objects.toString(record.text(), "")));
     } catch (NumberFormatException error) {
-      var dead = record.value() == null ? Message.tombstone() : Message.of(record.value());
-      for (var header : record.proto().getHeadersList()) {
-        dead.header(header.getKey(), header.getValue().toByteArray());
-      }
-      String origin = record.topic() + "/" + record.partition() + "@" + record.offset();
-      dead.key(record.key()).header("origin", origin).header("error", "%.1000s".formatted(error));
-      client.publish(record.topic() + "-dead", dead);
-      System.out.println("skipped " + origin);
+      throw new Job.Reject("not a number");
     }
+  }
+
+  static void consume(Client client, String topic, String group) throws InterruptedException {
+    var options =
+        ConsumeOptions.topics(topic).group(group).deadLetterTopic(topic + "-dead").maxAttempts(1000);
+    client.consume(options, DeadLetters::handle).await();
   }
 
   /** Takes the server, the topic and the group. */
@@ -32,7 +32,7 @@ public final class DeadLetters {
     }
     try (var client = Client.connect(new Settings().server(args[0]))) {
       Runtime.getRuntime().addShutdownHook(new Thread(client::close));
-      client.consume(args[1], args[2], record -> handle(client, record)).await();
+      consume(client, args[1], args[2]);
     }
   }
 }
