@@ -1,18 +1,24 @@
 import { Connection, type Limits, type StubClass } from "./connection.js";
-import { consume, type RecordHandler } from "./consumer.js";
-import { closeLimit, integer, TidemillError } from "./errors.js";
-import type { ConsumeOptions, Topics } from "./feed.js";
+import type { BatchHandler, ConsumeOptions, Handler, RecordHandler, Topics } from "./consume-options.js";
+import { ConsumerContext } from "./consumer-context.js";
+import { consume } from "./consumer.js";
+import type { Counters } from "./counters.js";
+import { closeLimit, integer, invalid, TidemillError } from "./errors.js";
 import { AdminService, CreateTopicRequest } from "./gen/tidemill/v1/admin.js";
 import { IfExists } from "./gen/tidemill/v1/common.js";
 import { CreateQueueRequest, QueuesService } from "./gen/tidemill/v1/queues.js";
-import { withOutcome } from "./lane.js";
-import { Producer, type Published, type Sent } from "./producer.js";
-import { toMessage, toRecord, type Data, type MessageFields, type RecordFields } from "./records.js";
+import { Pauses } from "./pauses.js";
+import { Producer } from "./producer.js";
+import { read, type ReadOptions } from "./reader.js";
+import { checkRecord, toMessage } from "./records.js";
+import type { ConsumedRecord, Data, MessageFields, RecordFields } from "./records.js";
 import { nameOf, type Destination } from "./room.js";
 import { resolveSettings, type ConnectOptions } from "./settings.js";
+import type { Published, Sent } from "./targets.js";
 import { Transformer, type Transformation, type TransformOptions } from "./transformer.js";
 import { onAbort } from "./waiting.js";
 import { Worker, type MessageHandler, type WorkOptions } from "./worker.js";
+import { withOutcome } from "./write-request.js";
 
 /** The options of {@link Client.publish}. */
 export interface PublishOptions extends RecordFields {
@@ -64,6 +70,7 @@ export function connect(options: ConnectOptions = {}): Client {
 export class Client {
   private readonly connection: Connection;
   private readonly producer: Producer;
+  private readonly pauses = new Pauses();
   private readonly closing = new AbortController();
   private readonly tasks = new Set<Promise<unknown>>();
   private closed = false;
@@ -86,7 +93,7 @@ export class Client {
   publish(topic: string, value: Data | null, options: PublishOptions = {}): Promise<Published> {
     return this.write(() => {
       const partition = integer("partition", options.partition, 0, 2 ** 32 - 1);
-      const record = toRecord(value, options, this.connection.settings.traceparent);
+      const record = checkRecord(value, options, this.connection.settings.traceparent);
       return this.producer.publish(topic, partition, record, options.signal);
     });
   }
@@ -117,11 +124,46 @@ export class Client {
   }
 
   /**
-   * Calls the handler for one record at a time, in order per partition, and commits after it. Delivery is at least
-   * once. It resolves after the signal or {@link close} has stopped it, and rejects if a retry cannot help.
+   * Calls the handler for each record, in order per partition, and commits after it. Delivery is at least once, and a
+   * partition that retries holds up no other. It resolves after the signal or {@link close} has stopped it, and rejects
+   * if a retry cannot help.
    */
   consume(topics: Topics, options: ConsumeOptions, handler: RecordHandler): Promise<void> {
-    return this.runHandlers(options.signal, (stop) => consume(this.connection, topics, options, handler, stop));
+    return this.runConsumer(topics, options, { each: handler });
+  }
+
+  /** Like {@link consume}, with a handler for lists of up to `batchSize` records of one partition. */
+  consumeBatches(topics: Topics, options: ConsumeOptions, handler: BatchHandler): Promise<void> {
+    return this.runConsumer(topics, options, { list: handler });
+  }
+
+  /**
+   * Starts no further handler for these partitions, or for the whole topic if none is named. It applies to this client's
+   * present and future consumers in the group. It never waits, so a handler can call it.
+   * @throws {@link TidemillError} if an argument is invalid.
+   */
+  pause(group: string, topic: string, ...partitions: number[]): void {
+    this.pauses.set(group, topic, partitions, true);
+  }
+
+  /** Undoes {@link pause}. For each partition, the last call that covers it counts. */
+  resume(group: string, topic: string, ...partitions: number[]): void {
+    this.pauses.set(group, topic, partitions, false);
+  }
+
+  /**
+   * Yields the records of a topic, in order per partition, without a group and without committing. It repeats nothing
+   * after a broken connection. Leaving the loop, the signal and {@link close} end it.
+   * @throws {@link TidemillError} if an argument is invalid, or the client is closed.
+   */
+  read(topic: string, options: ReadOptions = {}): AsyncGenerator<ConsumedRecord, void> {
+    if (this.closing.signal.aborted) throw closedError();
+    return read(this.connection, topic, options, this.closing.signal);
+  }
+
+  /** Returns the client's totals since it was created. It also works after {@link close}. */
+  counters(): Counters {
+    return { ...this.connection.counters };
   }
 
   /** Calls the handler for the messages of a queue. It ends like {@link consume}, after the running handlers. */
@@ -222,6 +264,13 @@ export class Client {
     } catch (error) {
       return Promise.reject(withOutcome(TidemillError.from(error), false));
     }
+  }
+
+  private runConsumer(topics: Topics, options: ConsumeOptions, handler: Handler): Promise<void> {
+    return this.runHandlers(options.signal, (stop) => {
+      if (typeof (handler.list ?? handler.each) !== "function") throw invalid("invalid handler: use a function");
+      return consume(new ConsumerContext(this.connection, this.pauses, topics, options, handler), stop);
+    });
   }
 
   /** Runs a task that calls handlers. At the time limit of `close` it resolves, even if a handler has not returned. */

@@ -1,5 +1,6 @@
 import { credentials, type ChannelCredentials, type ClientOptions, type MethodDefinition } from "@grpc/grpc-js";
 import { FailoverChannel } from "./channel.js";
+import { newCounters } from "./counters.js";
 import { closeLimit, TidemillError, withFields } from "./errors.js";
 import { MessagesClient } from "./gen/tidemill/v1/messages.js";
 import { QueuesClient } from "./gen/tidemill/v1/queues.js";
@@ -21,11 +22,12 @@ export interface Limits {
   signal?: AbortSignal;
 }
 
-/** The channel and the stubs that the parts of a client share. */
+/** The channel, the stubs and the counters that the parts of a client share. */
 export class Connection {
   readonly channel: FailoverChannel;
   readonly messages: MessagesClient;
   readonly queues: QueuesClient;
+  readonly counters = newCounters();
   private readonly abandonment = new AbortController();
   private readonly rotation: Rotation | undefined;
 

@@ -101,6 +101,16 @@ export function withFields(error: TidemillError, fields: ErrorFields): TidemillE
   return new TidemillError(code, message, { subcode, retryable, retryAfterMs, transport, cause, ...fields });
 }
 
+/** Whether the broker does not have the method that was called. Such a call has had no effect. */
+export function isUnimplemented(error: unknown): boolean {
+  return error instanceof TidemillError && (error.cause as ServiceError | undefined)?.code === status.UNIMPLEMENTED;
+}
+
+/** Returns the failure of a stream that has ended with OK although it should go on. */
+export function streamEnded(): TidemillError {
+  return new TidemillError("NOT_READY", "the stream ended", { retryable: true });
+}
+
 /** Returns the failure of whatever the time limit of `close` cuts short. */
 export function closeLimit(detail: string): TidemillError {
   const message = `the client reached its time limit for closing; ${detail}`;
@@ -115,6 +125,12 @@ export function describe(error: unknown): string {
 /** Returns the error for an argument that the library refuses. */
 export function invalid(message: string): TidemillError {
   return new TidemillError("INVALID_ARGUMENT", message);
+}
+
+/** Checks that an argument is a string that is not empty, and returns it. */
+export function nonEmpty(name: string, value: unknown): string {
+  if (typeof value === "string" && value !== "") return value;
+  throw invalid(`invalid ${name}: use a string that is not empty`);
 }
 
 /** Checks that an optional argument is a whole number within the limits, and returns it. */

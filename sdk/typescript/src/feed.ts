@@ -1,79 +1,13 @@
 import type { ClientReadableStream } from "@grpc/grpc-js";
 import type { Connection } from "./connection.js";
-import { describe, integer, invalid, TidemillError } from "./errors.js";
-import { Gap_Kind } from "./gen/tidemill/v1/consumer.js";
-import type { StartAt } from "./gen/tidemill/v1/group.js";
-import { ConsumeRequest, type ConsumeResponse } from "./gen/tidemill/v1/messages.js";
-import type { ConsumedRecord } from "./records.js";
-import { Backoff, Condition, onAbort } from "./waiting.js";
+import { streamEnded, type TidemillError } from "./errors.js";
+import { Retry, type FailurePolicy } from "./failures.js";
+import type { ConsumeRequest, ConsumeResponse } from "./gen/tidemill/v1/messages.js";
+import type { Notices } from "./notices.js";
+import { positionOf, type ConsumedRecord, type Place } from "./records.js";
+import { Condition, onAbort, type Backoff } from "./waiting.js";
 
-/** Topic names, or a regular expression that whole names must match, including those of topics created later. */
-export type Topics = string | readonly string[] | { pattern: string };
-
-/** What to do about a record whose handler failed. After `stop`, the consumer rejects with the handler's error. */
-export type ErrorAction = "retry" | "skip" | "stop";
-
-/** Offsets that were skipped because their records no longer exist. */
-export interface Gap {
-  /** The name of the topic. */
-  topic: string;
-  /** The index of the partition. */
-  partition: number;
-  /** The first missing offset. */
-  from: bigint;
-  /** The offset after the last missing one. */
-  to: bigint;
-  /** Why the records are missing. */
-  reason: "trimmed" | "compacted" | "data_loss" | "unknown";
-}
-
-/** The settings of a consumer. If a callback throws, the consumer stops and rejects with that error. */
-export interface ConsumeOptions {
-  /** The consumer group, whose members share the partitions and the committed offsets. */
-  group: string;
-  /** Where to start in a partition without a committed offset. Default: `earliest`. */
-  start?: "earliest" | "latest" | Date;
-  /** Waits for a topic that does not exist, and logs that, instead of failing with `UNKNOWN_TOPIC`. Default: false. */
-  waitForCreation?: boolean;
-  /** Stops the consumer after the running handler. */
-  signal?: AbortSignal;
-  /** Called for each failure of the handler. Attempts count from 1 on each stream. Default: warn and retry. */
-  onError?: (error: unknown, record: ConsumedRecord, attempt: number) => ErrorAction | Promise<ErrorAction>;
-  /** Called for missing records. Default: warn. */
-  onGap?: (gap: Gap) => unknown;
-  /** Called every 10 seconds for a partition that cannot be read. The broker keeps trying. Default: warn. */
-  onUnreadable?: (error: TidemillError, topic: string, partition: number) => unknown;
-}
-
-const GAP_REASONS: Partial<Record<Gap_Kind, Gap["reason"]>> = {
-  [Gap_Kind.KIND_TRIMMED]: "trimmed",
-  [Gap_Kind.KIND_COMPACTED]: "compacted",
-  [Gap_Kind.KIND_DATA_LOSS]: "data_loss",
-};
-
-/** Checks the arguments of a consumer and builds its request. */
-export function toConsumeRequest(topics: Topics, { group, start = "earliest" }: ConsumeOptions): ConsumeRequest {
-  if (!group) throw invalid("group is required");
-  return ConsumeRequest.create({
-    ...(typeof topics === "string" || topics instanceof Array
-      ? { topics: [topics].flat() }
-      : { pattern: topics.pattern }),
-    group,
-    startAt: toStartAt(start),
-    reportRevocations: true,
-    reportFailures: true,
-    revokeTimeoutMs: 300_000,
-    allowRenewal: true,
-  });
-}
-
-function toStartAt(start: unknown): StartAt {
-  if (start === "earliest" || start === "latest") return { [start]: true };
-  if (start instanceof Date) return { timestampMs: BigInt(integer("start", start.getTime(), 0, 8.64e15)) };
-  throw invalid('invalid start: use "earliest", "latest" or a Date');
-}
-
-/** One Consume stream, which is read while the handler runs. The broker's window bounds what it holds. */
+/** One Consume stream, which is read while the handler runs. With a group, the broker's window bounds what it holds. */
 export class Feed {
   /** Why the stream broke, if it did. */
   error: TidemillError | undefined;
@@ -87,7 +21,7 @@ export class Feed {
   constructor(
     private readonly connection: Connection,
     request: ConsumeRequest,
-    private readonly options: ConsumeOptions,
+    private readonly notices: Notices,
     stop: AbortSignal,
   ) {
     const broke = (error: unknown): void => {
@@ -96,7 +30,7 @@ export class Feed {
     };
     this.stream = connection.messages.consume(request);
     this.stream.on("error", broke);
-    this.stream.on("end", () => broke(new TidemillError("NOT_READY", "the stream ended", { retryable: true })));
+    this.stream.on("end", () => broke(streamEnded()));
     this.stream.on("data", (response: ConsumeResponse) => {
       // The window does not bound responses that only report failures, so keep just the newest. The broker repeats them.
       const last = this.responses.at(-1);
@@ -104,6 +38,8 @@ export class Feed {
         this.responses.pop();
       }
       this.responses.push(response);
+      // Without a group there is no window, so only flow control holds the broker back.
+      if (!request.group) this.stream.pause();
       this.changed.notify();
     });
     this.subscriptions = [onAbort(stop, () => this.end()), onAbort(connection.abandoned, () => this.stream.cancel())];
@@ -130,51 +66,61 @@ export class Feed {
   async next(): Promise<ConsumeResponse | undefined> {
     await this.changed.until(() => this.ended.aborted || this.responses.length > 0);
     this.current = this.ended.aborted ? undefined : this.responses.shift();
+    if (this.responses.length === 0) this.stream.resume();
     if (this.current) await this.report(this.current);
     return this.current;
   }
 
-  /** Calls the handler until it succeeds or the record is skipped. Returns false if the feed ends first. */
+  /** Calls the handler until it succeeds, or the record is skipped or a dead letter. Returns false if the feed ends first. */
   async handle(
     record: ConsumedRecord,
     handler: (record: ConsumedRecord) => unknown,
-    beforeRetry?: () => Promise<void>,
+    policy: FailurePolicy,
+    beforeRetry: (backoff: Backoff, place: Place) => Promise<void> = (backoff) => this.backOff(backoff),
   ): Promise<boolean> {
-    let backoff: Backoff | undefined;
-    for (let attempt = 1; !this.ended.aborted; attempt++) {
-      try {
-        await handler(record);
-        return true;
-      } catch (error) {
-        if (this.connection.abandoned.aborted) return false;
-        const { onError } = this.options;
-        const place = `topic ${record.topic}, partition ${record.partition}, offset ${record.offset}`;
-        if (!onError) this.connection.warn(`retrying: the handler failed at ${place}: ${describe(error)}`);
-        const action = await onError?.(error, record, attempt);
-        if (action === "skip") return true;
-        if (action === "stop") throw error;
+    const position = positionOf(record);
+    for (let retry: Retry | undefined; !this.ended.aborted;) {
+      if (!retry?.deadLetter) {
+        try {
+          await handler(record);
+          this.connection.counters.handled++;
+          return true;
+        } catch (error) {
+          if (this.connection.abandoned.aborted) return false;
+          if (await policy.recordFailed(error, record, (retry ??= new Retry(position)))) return true;
+        }
       }
-      await beforeRetry?.();
-      await (backoff ??= new Backoff()).wait(0, this.ended);
-      // A record that keeps failing must not hold up the group's rebalance.
-      if ([this.current, ...this.responses].some((response) => response?.revoked.length)) this.end();
+      if (retry.deadLetter && !(await policy.writeDeadLetter(retry.deadLetter, position, record))) return true;
+      await beforeRetry(retry.backoff, position);
     }
     return false;
   }
 
+  async backOff(backoff: Backoff): Promise<void> {
+    await backoff.wait(0, this.ended);
+    // A record that keeps failing must not hold up the group's rebalance.
+    if (this.hasRevocation()) this.end();
+  }
+
+  /** Waits while the condition holds, which is checked at each {@link wake}. A revocation ends the feed instead. */
+  async waitWhile(holds: () => boolean): Promise<void> {
+    await this.changed.until(() => !holds() || this.ended.aborted || this.hasRevocation());
+    if (holds()) this.end();
+  }
+
+  wake(): void {
+    this.changed.notify();
+  }
+
+  private hasRevocation(): boolean {
+    return [this.current, ...this.responses].some((response) => response?.revoked.length);
+  }
+
   private async report({ gaps, failures, recreatedTopics }: ConsumeResponse): Promise<void> {
-    const { connection, options } = this;
-    for (const topic of recreatedTopics) connection.warn(`topic ${topic} was created again, so its offsets start over`);
-    for (const { topic, partition, gap } of gaps) {
-      if (!gap) continue;
-      const [from, to, reason] = [gap.from, gap.to, GAP_REASONS[gap.kind] ?? "unknown"] as const;
-      if (options.onGap) await options.onGap({ topic, partition, from, to, reason });
-      else connection.warn(`topic ${topic}, partition ${partition} lacks offsets ${from} to ${to - 1n}: ${reason}`);
-    }
-    for (const { topic, partition, error } of failures) {
-      const failure = TidemillError.from(error);
-      if (options.onUnreadable) await options.onUnreadable(failure, topic, partition);
-      else connection.warn(`cannot read topic ${topic}, partition ${partition}: ${failure.message}`);
-    }
+    const { notices } = this;
+    for (const topic of recreatedTopics) notices.recreated(topic);
+    for (const each of gaps) if (each.gap) await notices.gap(each, each.gap);
+    notices.addFailures(failures);
+    await notices.reportFailures();
   }
 }

@@ -1,28 +1,21 @@
-import { setImmediate } from "node:timers/promises";
-import { cancelled, type Connection, type Limits } from "./connection.js";
-import { closeLimit, TidemillError, withFields } from "./errors.js";
-import type { Error as ItemError, Publisher } from "./gen/tidemill/v1/common.js";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { cancelled, type Connection } from "./connection.js";
+import { closeLimit, TidemillError } from "./errors.js";
+import type { Publisher } from "./gen/tidemill/v1/common.js";
 import { MessagesService } from "./gen/tidemill/v1/messages.js";
 import { takeRequest } from "./records.js";
 import { Condition, onAbort } from "./waiting.js";
+import { Entry, WriteRequest, type Attempt, type Target } from "./write-request.js";
 
 /** After this pause the lane asks for a new Publisher, to learn about added partitions. */
 const REFRESH_AFTER_MS = 60_000;
 /** No request that was given up can still be on its way after this long, so the lane can be forgotten. */
 const FORGET_AFTER_MS = 600_000;
-const DOUBTFUL_CODES = new Set(["OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL"]);
-
-/** Where a lane writes to. */
-export interface Target<Item, Result> {
-  topic: string;
-  queue: string;
-  write(items: Item[], publisher: Publisher, limits: Limits): Promise<Written<Result>>;
-}
-
-interface Written<Result> {
-  results: (Result & { error?: ItemError })[];
-  publisher?: Publisher;
-}
+/** A smaller request waits until none is in flight. */
+const MIN_FOLLOWER_BYTES = 256 << 10;
+const MAX_SEQUENCE = 32_766;
+/** One record can cause these for its whole request. */
+const REFUSAL_CODES = new Set(["INVALID_ARGUMENT", "INVALID_BATCH", "MESSAGE_TOO_LARGE", "KEY_REQUIRED"]);
 
 /** What a lane reports to its owner. */
 export interface LaneEvents {
@@ -31,54 +24,55 @@ export interface LaneEvents {
   unused(): void;
 }
 
-interface Entry<Item, Result> {
-  item: Item;
-  size: number;
+/** A request that was sent while an earlier one had no final result. */
+interface Follower<Item, Result> {
+  /** The request's entries, together with those that had failed before it was sent. */
+  batch: Entry<Item, Result>[];
+  request: WriteRequest<Item, Result>;
+  attempt: Promise<Attempt<Result>>;
+  /** It is not repeated if its turn comes after this time. */
   expires: number;
-  state: "waiting" | "sent" | "settled";
-  inDoubt: boolean;
-  error?: TidemillError;
-  resolve: (result: Result) => void;
-  reject: (error: TidemillError) => void;
-  forgetSignal?: () => void;
 }
 
-/** Returns the error as the failure of a record. */
-export function withOutcome(error: TidemillError, inDoubt: boolean): TidemillError {
-  return withFields(error, { outcome: inDoubt ? "unknown" : "not_written" });
-}
-
-/** Writes the records of one topic, named partition or queue in order, with one request in flight. */
-export class Lane<Item, Result> {
-  private readonly waiting: Entry<Item, Result>[] = [];
-  /** The entries that are being delivered. */
+/** Writes the records of one topic, named partition or queue in order, by the rules of sdk/contract/protocol.md. */
+export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, Result>> {
+  private waiting: Entry<Item, Result>[] = [];
+  private waitingBytes = 0;
+  /** The oldest entries, which are being delivered. */
   private batch: Entry<Item, Result>[] = [];
-  private inFlight = false;
+  private readonly followers: Follower<Item, Result>[] = [];
+  /** The request with the highest Publisher. */
+  private newest: WriteRequest<Item, Result> | undefined;
+  /** Whether `newest` has no final result, and no request in flight has failed. */
+  private mayFollow = false;
+  private followTimer: NodeJS.Immediate | undefined;
   /** Of the last call, if that failed. */
   private lastError: TidemillError | undefined;
   private readonly progress = new Condition();
   private added = 0;
   private finished = 0;
   private publisher: Publisher | undefined;
+  /** The number of partitions that the broker has reported last. */
+  private partitions = 0;
   /** Until when `publisher` can be used for a new request. */
   private freshUntil = 0;
   private idleTimer: NodeJS.Timeout | undefined;
 
   constructor(
     private readonly connection: Connection,
-    private readonly target: Target<Item, Result>,
+    readonly target: To,
     private readonly events: LaneEvents,
   ) {}
 
   add(item: Item, size: number, signal: AbortSignal | undefined): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const expires = performance.now() + this.connection.settings.deliveryTimeoutMs;
-      const entry: Entry<Item, Result> = { item, size, expires, state: "waiting", inDoubt: false, resolve, reject };
-      if (signal)
-        entry.forgetSignal = onAbort(signal, () => this.fail(entry, cancelled(signal), entry.state === "sent"));
-      this.events.held(size);
+      const entry = new Entry(item, size, this.deadline(), this.connection.counters, resolve, reject);
+      if (signal) entry.forgetSignal = onAbort(signal, () => entry.fail(cancelled(signal), entry.state !== "waiting"));
+      this.events.held(size + this.target.overheadBytes);
       this.waiting.push(entry);
+      this.waitingBytes += size;
       if (this.added++ === this.finished) void this.run();
+      else this.scheduleFollowers();
     });
   }
 
@@ -96,60 +90,180 @@ export class Lane<Item, Result> {
   abandon(): boolean[] {
     return this.unsettled().map((entry) => {
       const last = entry.error ?? this.lastError;
-      const inDoubt = entry.inDoubt || (this.inFlight && entry.state === "sent");
-      this.fail(
-        entry,
-        closeLimit(last ? `the last error was: ${last.message}` : "the record was not confirmed"),
-        inDoubt,
-      );
+      const inDoubt = entry.inDoubt || entry.state === "in flight";
+      entry.fail(closeLimit(last ? `the last error was: ${last.message}` : "the record was not confirmed"), inDoubt);
       return inDoubt;
     });
   }
 
   private unsettled(): Entry<Item, Result>[] {
-    return [...this.batch, ...this.waiting].filter((entry) => !isSettled(entry));
+    return [...this.batch, ...this.followers.flatMap(({ batch }) => batch), ...this.waiting].filter(isOpen);
+  }
+
+  private deadline(): number {
+    // An entry stores a whole number without a further allocation.
+    return Math.ceil(performance.now() + this.connection.settings.deliveryTimeoutMs);
   }
 
   private async run(): Promise<void> {
     clearTimeout(this.idleTimer);
-    while (this.waiting.length > 0) {
-      // The callers that the last response woke up can add their next records first.
-      await setImmediate();
-      const batch = (this.batch = takeRequest(this.waiting, (entry) => entry.size));
-      const now = performance.now();
-      for (const entry of batch) if (entry.expires < now) this.fail(entry, expired());
-      await this.deliver(batch, now + this.connection.settings.deliveryTimeoutMs);
+    while (this.followers.length + this.waiting.length > 0) {
+      const follower = this.followers.shift();
+      if (follower) {
+        this.batch = follower.batch;
+        this.scheduleFollowers();
+        await this.conclude(follower.request, this.deadline(), follower);
+      } else {
+        // The callers that the last response woke up can add their next records first.
+        await nextTurn();
+        this.batch = this.take();
+        await this.deliver(this.batch, this.deadline(), true);
+      }
+      const { batch } = this;
       this.batch = [];
       this.finished += batch.length;
-      this.events.freed(batch.reduce((bytes, entry) => bytes + entry.size, 0));
+      this.events.freed(bytesOf(batch) + batch.length * this.target.overheadBytes);
       this.progress.notify();
     }
+    this.newest = undefined;
     this.idleTimer = setTimeout(() => this.events.unused(), FORGET_AFTER_MS).unref();
   }
 
-  /** Settles every entry of the batch. */
-  private async deliver(batch: Entry<Item, Result>[], deadline: number): Promise<void> {
-    let request: Entry<Item, Result>[] = [];
+  /** Removes the entries of the next request, and fails those that have waited for too long. */
+  private take(): Entry<Item, Result>[] {
+    const batch = takeRequest(this.waiting, (entry) => entry.size, this.target.maxRecords);
+    this.waitingBytes -= bytesOf(batch);
+    const now = performance.now();
+    for (const entry of batch) if (entry.expires < now) entry.fail(expired());
+    return batch;
+  }
+
+  private putBack(entries: Entry<Item, Result>[]): void {
+    for (const entry of entries) entry.reset();
+    this.waiting = entries.concat(this.waiting);
+    this.waitingBytes += bytesOf(entries);
+  }
+
+  /** Settles every entry of the batch. No request may be in flight. */
+  private async deliver(batch: Entry<Item, Result>[], deadline: number, mayFollow: boolean): Promise<void> {
+    if (!batch.some(isOpen)) return;
+    let publisher: Publisher;
     try {
-      if (batch.every(isSettled)) return;
       if (performance.now() > deadline) throw expired();
-      const publisher = await this.nextPublisher(deadline);
-      request = batch.filter((entry) => !isSettled(entry));
-      if (request.length > 0)
-        await this.connection.repeat(() => this.track(this.attempt(request, publisher, deadline)), { deadline });
-      for (const entry of request) if (entry.error) this.fail(entry, entry.error);
-    } catch (thrown) {
-      const error = TidemillError.from(thrown);
-      const refused = ["INVALID_ARGUMENT", "INVALID_BATCH", "MESSAGE_TOO_LARGE", "KEY_REQUIRED"].includes(error.code);
-      if (!refused || request.length < 2 || request.some((entry) => entry.inDoubt)) {
-        for (const entry of batch) this.fail(entry, entry.error ?? error);
-        return;
-      }
-      // Split the request, so that an invalid record does not fail its neighbours.
-      for (const entry of request) if (!isSettled(entry)) Object.assign(entry, { state: "waiting", error: undefined });
-      await this.deliver(request.slice(0, request.length >> 1), deadline);
-      await this.deliver(request.slice(request.length >> 1), deadline);
+      publisher = await this.nextPublisher(deadline);
+    } catch (error) {
+      for (const entry of batch) entry.fail(TidemillError.from(error));
+      return;
     }
+    const entries = batch.filter(isOpen);
+    if (entries.length === 0) return;
+    this.newest = new WriteRequest<Item, Result>(this.target, entries, publisher);
+    [this.mayFollow, this.partitions] = [mayFollow, publisher.partitions];
+    this.scheduleFollowers();
+    await this.conclude(this.newest, deadline);
+  }
+
+  /** Settles every entry of the oldest request. */
+  private async conclude(
+    request: WriteRequest<Item, Result>,
+    deadline: number,
+    sent?: Follower<Item, Result>,
+  ): Promise<void> {
+    const { entries } = request;
+    let error = sent && this.apply(request, await sent.attempt);
+    if (!sent || (error?.retryable && performance.now() < sent.expires)) error = await this.repeat(request, deadline);
+
+    if (error && REFUSAL_CODES.has(error.code) && entries.length > 1 && !entries.some((entry) => entry.inDoubt)) {
+      // Split the request, so that an invalid record does not fail its neighbours.
+      for (const entry of entries) entry.reset();
+      await this.recallFollowers();
+      await this.deliver(entries.slice(0, entries.length >> 1), deadline, false);
+      await this.deliver(entries.slice(entries.length >> 1), deadline, false);
+      return;
+    }
+    const failed = entries.filter(isOpen);
+    for (const entry of failed) entry.fail(entry.error ?? TidemillError.from(error));
+    if (failed.some((entry) => !entry.inDoubt)) await this.recallFollowers();
+  }
+
+  /** Sends the request until a retry cannot help, and returns the failure that remains. */
+  private async repeat(request: WriteRequest<Item, Result>, deadline: number): Promise<TidemillError | undefined> {
+    const attempt = async (): Promise<void> => {
+      const error = this.apply(request, await this.send(request, false, deadline));
+      if (error) throw error;
+    };
+    try {
+      await this.connection.repeat(attempt, { deadline });
+      return undefined;
+    } catch (error) {
+      return TidemillError.from(error);
+    }
+  }
+
+  private async send(
+    request: WriteRequest<Item, Result>,
+    afterPrevious: boolean,
+    deadline: number,
+  ): Promise<Attempt<Result>> {
+    if (request === this.newest) [this.publisher, this.freshUntil] = [request.publisher, 0];
+    const attempt = await request.send(afterPrevious, deadline);
+    if (attempt instanceof TidemillError || !attempt.publisher || attempt.results.some((each) => !each || each.error))
+      this.mayFollow = false;
+    return attempt;
+  }
+
+  /** Applies an attempt of the oldest request, and returns its failure. */
+  private apply(request: WriteRequest<Item, Result>, attempt: Attempt<Result>): TidemillError | undefined {
+    const next = attempt instanceof TidemillError ? undefined : attempt.publisher;
+    if (next) this.partitions = next.partitions;
+    if (request === this.newest) {
+      this.mayFollow = false;
+      if (next) [this.publisher, this.freshUntil] = [next, performance.now() + REFRESH_AFTER_MS];
+    }
+    return (this.lastError = request.apply(attempt));
+  }
+
+  /** Sends further requests once the running callers have added their records. */
+  private scheduleFollowers(): void {
+    if (this.followTimer || !this.hasFollower()) return;
+    this.followTimer = setImmediate(() => {
+      this.followTimer = undefined;
+      while (this.newest && this.hasFollower()) this.follow(this.newest.publisher);
+    });
+  }
+
+  private hasFollower(): boolean {
+    return (
+      this.mayFollow &&
+      this.waitingBytes >= MIN_FOLLOWER_BYTES &&
+      this.followers.length + 1 < this.target.maxInFlight &&
+      (this.newest?.publisher.sequence ?? MAX_SEQUENCE) < MAX_SEQUENCE
+    );
+  }
+
+  private follow(previous: Publisher): void {
+    const batch = this.take();
+    const entries = batch.filter(isOpen);
+    if (entries.length === 0) {
+      // These entries have failed, but `flush` counts on entries finishing in order.
+      this.putBack(batch);
+      this.mayFollow = false;
+      return;
+    }
+    const publisher = { ...previous, sequence: previous.sequence + 1, partitions: this.partitions };
+    const request = (this.newest = new WriteRequest<Item, Result>(this.target, entries, publisher));
+    const expires = this.deadline();
+    this.followers.push({ batch, request, expires, attempt: this.send(request, true, expires) });
+  }
+
+  /**
+   * Returns the followers' entries to the front of the lane. The oldest request must be known to be incomplete: the
+   * broker has then written none of them. The next request gets a Publisher above theirs from InitPublisher.
+   */
+  private async recallFollowers(): Promise<void> {
+    if (this.followers.length === 0) return;
+    for (const { request, attempt } of this.followers) request.apply(await attempt);
+    this.putBack(this.followers.splice(0).flatMap(({ batch }) => batch));
   }
 
   private async nextPublisher(deadline: number): Promise<Publisher> {
@@ -161,7 +275,7 @@ export class Lane<Item, Result> {
     return (this.publisher = publisher);
   }
 
-  /** Keeps the failure of a call, as the reason why the records behind it are late. */
+  /** Keeps the failure of a call, as the reason why the records after it are late. */
   private async track<T>(call: Promise<T>): Promise<T> {
     try {
       const result = await call;
@@ -171,60 +285,14 @@ export class Lane<Item, Result> {
       throw (this.lastError = TidemillError.from(error));
     }
   }
-
-  /** Sends the request once. It throws if the call fails, or if a retry can help one of the records. */
-  private async attempt(request: Entry<Item, Result>[], publisher: Publisher, deadline: number): Promise<void> {
-    for (const entry of request) if (!isSettled(entry)) entry.state = "sent";
-    [this.publisher, this.freshUntil] = [publisher, 0];
-    let response: Written<Result>;
-    try {
-      const items = request.map((entry) => entry.item);
-      this.inFlight = true;
-      response = await this.target.write(items, publisher, { deadline });
-    } catch (thrown) {
-      const error = TidemillError.from(thrown);
-      for (const entry of request) noteFailure(entry, error);
-      throw error;
-    } finally {
-      this.inFlight = false;
-    }
-    if (response.publisher)
-      [this.publisher, this.freshUntil] = [response.publisher, performance.now() + REFRESH_AFTER_MS];
-    let retry: TidemillError | undefined;
-    for (const [index, entry] of request.entries()) {
-      if (isSettled(entry)) continue;
-      const result = response.results[index];
-      if (result && !result.error) {
-        settle(entry);
-        entry.resolve(result);
-        continue;
-      }
-      const error = TidemillError.from(result?.error ?? "the response has no result for the record");
-      noteFailure(entry, error);
-      if (error.retryable && error.retryAfterMs >= (retry?.retryAfterMs ?? 0)) retry = error;
-    }
-    if (retry) throw retry;
-  }
-
-  private fail(entry: Entry<Item, Result>, error: TidemillError, inDoubt = entry.inDoubt): void {
-    if (isSettled(entry)) return;
-    settle(entry);
-    entry.reject(withOutcome(error, inDoubt));
-  }
 }
 
-function isSettled(entry: { state: string }): boolean {
-  return entry.state === "settled";
+function isOpen(entry: { isOpen: boolean }): boolean {
+  return entry.isOpen;
 }
 
-function settle<Item, Result>(entry: Entry<Item, Result>): void {
-  entry.state = "settled";
-  entry.forgetSignal?.();
-}
-
-function noteFailure<Item, Result>(entry: Entry<Item, Result>, error: TidemillError): void {
-  entry.error = error;
-  entry.inDoubt ||= error.transport || DOUBTFUL_CODES.has(error.code);
+function bytesOf(entries: { size: number }[]): number {
+  return entries.reduce((bytes, entry) => bytes + entry.size, 0);
 }
 
 function expired(): TidemillError {

@@ -1,7 +1,9 @@
 import type { Connection, Limits } from "./connection.js";
 import { describe, integer, TidemillError } from "./errors.js";
 import { QueuesService, type SettleResponse } from "./gen/tidemill/v1/queues.js";
+import { Receipts } from "./receipts.js";
 import type { QueueMessage } from "./records.js";
+import { errorText } from "./text.js";
 import { onAbort } from "./waiting.js";
 
 /** How long an acknowledgement, release or rejection is retried. */
@@ -24,26 +26,52 @@ export class RetryLater extends Error {
   }
 }
 
-/** Thrown by a worker's handler to move the message to the dead-letter topic, or drop it if the queue has none. */
+/**
+ * Thrown by a handler to move the message or record to the dead-letter topic at once. Without such a topic, a queue
+ * drops the message, and a consumer treats this as any other failure.
+ */
 export class Reject extends Error {
   override readonly name = "Reject";
+}
+
+/** What the leases of one worker share. */
+export class LeaseHolder {
+  readonly acknowledgements: Receipts;
+  readonly unstarted: Receipts;
+
+  constructor(
+    readonly connection: Connection,
+    readonly queue: string,
+    readonly workerName: string,
+  ) {
+    const limits = (): Limits => ({ deadline: performance.now() + SETTLE_MS });
+    this.acknowledgements = new Receipts((receipts) =>
+      connection.call(QueuesService.acknowledge, { queue, receipts }, limits()),
+    );
+    this.unstarted = new Receipts((receipts) =>
+      connection.call(QueuesService.release, { queue, receipts, error: "", notStarted: true, workerName }, limits()),
+    );
+  }
 }
 
 /** The lease of one message, which is extended until the message is settled. */
 export class Lease {
   private readonly loss = new AbortController();
-  private readonly done = new AbortController();
+  /** Cancels the last extension. Most leases end before they need one. */
+  private extension: AbortController | undefined;
+  private readonly connection: Connection;
   private readonly request: { queue: string; receipts: string[] };
   private timers: NodeJS.Timeout[] = [];
   private settling = false;
   private readonly forgetClose: (() => void) | undefined;
 
   constructor(
-    private readonly connection: Connection,
-    queue: string,
+    private readonly holder: LeaseHolder,
     readonly message: QueueMessage,
     private readonly leaseMs: number,
   ) {
+    const { connection, queue } = holder;
+    this.connection = connection;
     this.request = { queue, receipts: [message.receipt] };
     this.schedule(0);
     this.forgetClose = onAbort(connection.abandoned, () => this.lose(TidemillError.from(connection.abandoned.reason)));
@@ -56,16 +84,15 @@ export class Lease {
 
   /** Returns whether the message is now removed from the queue. */
   acknowledge(): Promise<boolean> {
-    const { connection, request } = this;
-    return this.settle("acknowledge", (limits) => connection.call(QueuesService.acknowledge, request, limits));
+    return this.settle("acknowledge", () => this.holder.acknowledgements.settle(this.message.receipt));
   }
 
   /** Rejects or releases the message, as the handler's error asks. */
   async fail(thrown: unknown): Promise<void> {
     const { connection } = this;
-    const request = { ...this.request, error: describe(thrown).slice(0, 1024) };
+    const request = { ...this.request, error: errorText(thrown), workerName: this.holder.workerName };
     if (thrown instanceof Reject) {
-      await this.settle("reject", (limits) => connection.call(QueuesService.reject, request, limits));
+      await this.settle("reject", (limits) => confirmed(connection.call(QueuesService.reject, request, limits)));
     } else {
       const delayMs = thrown instanceof RetryLater ? BigInt(thrown.delayMs) : undefined;
       const release = {
@@ -74,23 +101,22 @@ export class Lease {
         fallbackDelayMs: fallbackDelayMs(this.message.deliveries),
         notStarted: false,
       };
-      await this.settle("release", (limits) => connection.call(QueuesService.release, release, limits));
+      await this.settle("release", (limits) => confirmed(connection.call(QueuesService.release, release, limits)));
     }
   }
 
   /** Returns the message to the queue without counting this delivery. */
   async returnUnstarted(): Promise<void> {
-    const { connection } = this;
-    const request = { ...this.request, error: "", notStarted: true };
-    await this.settle("release", (limits) => connection.call(QueuesService.release, request, limits));
+    await this.settle("release", () => this.holder.unstarted.settle(this.message.receipt));
   }
 
-  private async settle(verb: string, call: (limits: Limits) => Promise<SettleResponse>): Promise<boolean> {
+  private async settle(verb: string, call: (limits: Limits) => Promise<void>): Promise<boolean> {
     // A handler that returns after it was cancelled may not have done its work.
     if (this.lost.aborted) return false;
     this.settling = true;
     try {
-      await this.repeat(call, { deadline: performance.now() + SETTLE_MS });
+      const limits = { deadline: performance.now() + SETTLE_MS };
+      await this.connection.repeat(() => call(limits), limits);
       return true;
     } catch (error) {
       this.connection.warn(`cannot ${verb} message ${this.message.id}: ${describe(error)}`);
@@ -98,13 +124,6 @@ export class Lease {
     } finally {
       this.finish();
     }
-  }
-
-  private repeat(call: (limits: Limits) => Promise<SettleResponse>, limits: Limits): Promise<void> {
-    return this.connection.repeat(async () => {
-      const [refused] = (await call(limits)).refused;
-      if (refused) throw TidemillError.from(refused.error);
-    }, limits);
   }
 
   /** Sets the timers for a lease that began `elapsedMs` ago. */
@@ -120,13 +139,14 @@ export class Lease {
   private async extend(): Promise<void> {
     const { connection, leaseMs } = this;
     let sent = 0;
-    const call = (limits: Limits): Promise<SettleResponse> => {
+    const { signal } = (this.extension = new AbortController());
+    const call = (): Promise<void> => {
       sent = performance.now();
-      return connection.call(QueuesService.extend, { ...this.request, leaseMs }, limits);
+      return confirmed(connection.call(QueuesService.extend, { ...this.request, leaseMs }, { signal }));
     };
     try {
-      await this.repeat(call, { signal: this.done.signal });
-      if (!this.done.signal.aborted) this.schedule(performance.now() - sent);
+      await connection.repeat(call, { signal });
+      if (!signal.aborted) this.schedule(performance.now() - sent);
     } catch (error) {
       this.lose(TidemillError.from(error));
     }
@@ -142,6 +162,12 @@ export class Lease {
   private finish(): void {
     this.timers.forEach(clearTimeout);
     this.forgetClose?.();
-    this.done.abort();
+    this.extension?.abort();
   }
+}
+
+/** Rejects if a call for one receipt has refused it. */
+async function confirmed(call: Promise<SettleResponse>): Promise<void> {
+  const [refused] = (await call).refused;
+  if (refused) throw TidemillError.from(refused.error);
 }

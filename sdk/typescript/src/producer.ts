@@ -1,53 +1,42 @@
 import type { Connection } from "./connection.js";
 import { closeLimit } from "./errors.js";
 import { forgetAtExit, reportAtExit } from "./exit.js";
-import type { Record as WireRecord } from "./gen/tidemill/v1/common.js";
-import { MessagesService, type PublishResult } from "./gen/tidemill/v1/messages.js";
-import { QueuesService, type OutgoingMessage, type SendResult } from "./gen/tidemill/v1/queues.js";
-import { Lane, withOutcome, type Target } from "./lane.js";
-import { sizeOf } from "./records.js";
+import type { OutgoingMessage } from "./gen/tidemill/v1/queues.js";
+import { Lane } from "./lane.js";
+import type { EncodedRecord } from "./record-encoder.js";
+import { sizeOf, type CheckedRecord } from "./records.js";
 import { nameOf, Room } from "./room.js";
+import { queueTarget, TopicTarget, type Published, type Sent } from "./targets.js";
+import { withOutcome, type Target } from "./write-request.js";
 
-/** Where a record is stored. The offset is -1 if a retry found the record written and its offset is no longer known. */
-export type Published = Omit<PublishResult, "error">;
-
-/** Where a message is stored, and its id. */
-export type Sent = Omit<SendResult, "error">;
+/** A header counts for more than its bytes, so that a request of 4 MiB has fewer than the 500,000 that it may have. */
+const HEADER_BYTES = 48;
 
 /** The lanes of a client, and the memory that they share. */
 export class Producer {
-  private readonly topics = new Map<string, Lane<WireRecord, Published>>();
+  private readonly topics = new Map<string, Lane<EncodedRecord, Published, TopicTarget>>();
   private readonly queues = new Map<string, Lane<OutgoingMessage, Sent>>();
   readonly room = new Room();
 
   constructor(private readonly connection: Connection) {}
 
-  publish(topic: string, partition: number | undefined, record: WireRecord, signal?: AbortSignal): Promise<Published> {
-    const { connection } = this;
+  publish(
+    topic: string,
+    partition: number | undefined,
+    record: CheckedRecord,
+    signal?: AbortSignal,
+  ): Promise<Published> {
     const name = `${partition ?? ""}/${topic}`;
     const lane =
       this.topics.get(name) ??
-      this.open(this.topics, name, nameOf({ topic }), {
-        topic,
-        queue: "",
-        write(records, publisher, limits) {
-          const request = { topic, records, publisher, partition, idempotencyKey: "", atomic: false };
-          return connection.call(MessagesService.publish, request, limits);
-        },
-      });
-    return lane.add(record, sizeOf(record), signal);
+      this.open(this.topics, name, nameOf({ topic }), new TopicTarget(this.connection, topic, partition));
+    const encoded = lane.target.encoder.encode(record);
+    return lane.add(encoded, encoded.end - encoded.start + HEADER_BYTES * record.headers.length, signal);
   }
 
   send(queue: string, message: OutgoingMessage, signal?: AbortSignal): Promise<Sent> {
-    const { connection } = this;
     const lane =
-      this.queues.get(queue) ??
-      this.open(this.queues, queue, nameOf({ queue }), {
-        topic: "",
-        queue,
-        write: (messages, publisher, limits) =>
-          connection.call(QueuesService.send, { queue, messages, publisher }, limits),
-      });
+      this.queues.get(queue) ?? this.open(this.queues, queue, nameOf({ queue }), queueTarget(this.connection, queue));
     return lane.add(message, sizeOf(message), signal);
   }
 
@@ -67,16 +56,16 @@ export class Producer {
     return { notWritten: doubts.length - unknown, unknown };
   }
 
-  private lanes(): (Lane<WireRecord, Published> | Lane<OutgoingMessage, Sent>)[] {
+  private lanes(): (Lane<EncodedRecord, Published> | Lane<OutgoingMessage, Sent>)[] {
     return [...this.topics.values(), ...this.queues.values()];
   }
 
-  private open<Item, Result>(
-    lanes: Map<string, Lane<Item, Result>>,
+  private open<Item, Result, To extends Target<Item, Result>>(
+    lanes: Map<string, Lane<Item, Result, To>>,
     name: string,
     destination: string,
-    target: Target<Item, Result>,
-  ): Lane<Item, Result> {
+    target: To,
+  ): Lane<Item, Result, To> {
     const held = (bytes: number): void => {
       if (this.room.isEmpty) reportAtExit(this);
       this.room.hold(destination, bytes);
@@ -85,7 +74,7 @@ export class Producer {
       this.room.free(destination, bytes);
       if (this.room.isEmpty) forgetAtExit(this);
     };
-    const lane = new Lane(this.connection, target, { held, freed, unused: () => lanes.delete(name) });
+    const lane = new Lane<Item, Result, To>(this.connection, target, { held, freed, unused: () => lanes.delete(name) });
     lanes.set(name, lane);
     return lane;
   }

@@ -4,6 +4,11 @@ import type { Header, Record as WireRecord } from "./gen/tidemill/v1/common.js";
 import type * as messages from "./gen/tidemill/v1/messages.js";
 import type * as queues from "./gen/tidemill/v1/queues.js";
 
+/** The most records or messages in a request other than `PublishBatch`. */
+export const MAX_REQUEST_RECORDS = 10_000;
+/** What the client needs for each record that it holds, apart from the record's bytes. */
+export const RECORD_OVERHEAD_BYTES = 192;
+
 /** Bytes, or text that is stored as UTF-8. The client copies bytes, so the caller can reuse its buffer. */
 export type Data = string | Uint8Array;
 
@@ -41,7 +46,10 @@ export interface Traced {
   traceparent: string | undefined;
 }
 
-/** A record of a topic. Its offset and timestamp are `bigint`s. */
+/**
+ * A record of a topic. Its offset and timestamp are `bigint`s. Its buffers can be views of a whole stored batch, so copy
+ * those that you keep for long.
+ */
 export type ConsumedRecord = messages.ConsumedRecord & Traced;
 
 /** A leased message of a queue. */
@@ -50,14 +58,34 @@ export type QueueMessage = queues.QueueMessage & Traced;
 /** Returns the trace context for a record that has none. */
 type Tracer = (() => string | undefined) | undefined;
 
-/** Builds a record for `Publish`. */
-export function toRecord(value: Data | null | undefined, fields: RecordFields, tracer: Tracer): WireRecord {
+/** A partition of a topic. */
+export interface Place {
+  topic: string;
+  partition: number;
+}
+
+/** A valid record, whose key and value are still the caller's. */
+export interface CheckedRecord {
+  key: Data | undefined;
+  value: Data | undefined;
+  headers: Header[];
+  timestampMs: number;
+}
+
+export function checkRecord(value: Data | null | undefined, fields: RecordFields, tracer: Tracer): CheckedRecord {
   if (value === undefined) {
     throw invalid("invalid value undefined: use a string, a Buffer or a Uint8Array, or null to delete the key");
   }
   const timestampMs = integer("timestampMs", Number(fields.timestampMs ?? 0), 0, Number.MAX_SAFE_INTEGER);
-  const [key, headers] = [toBytes("key", fields.key), toHeaders(fields, tracer)];
-  return { key, value: toBytes("value", value), headers, timestampMs: BigInt(timestampMs), offset: 0n };
+  const key = checkData("key", fields.key);
+  const headers = toHeaders(fields, tracer);
+  return { key, value: checkData("value", value), headers, timestampMs };
+}
+
+/** Builds a record for `Publish`. */
+export function toRecord(data: Data | null | undefined, fields: RecordFields, tracer: Tracer): WireRecord {
+  const { key, value, headers, timestampMs } = checkRecord(data, fields, tracer);
+  return { key: copy(key), value: copy(value), headers, timestampMs: BigInt(timestampMs), offset: 0n };
 }
 
 /** Builds a message for `Send`. */
@@ -76,21 +104,37 @@ export function toMessage(body: Data, fields: MessageFields, tracer: Tracer): qu
 
 /** Adds `traceparent` to a received record or message. */
 export function traced<T extends { headers: Header[] }>(received: T): T & Traced {
-  const traceparent = received.headers.find(isTraceparent)?.value?.toString();
-  return Object.assign(received, { traceparent });
+  return Object.assign(received, { traceparent: traceparentOf(received.headers) });
+}
+
+export function traceparentOf(headers: Header[]): string | undefined {
+  return headers.find(isTraceparent)?.value?.toString();
+}
+
+export function copyRecord(record: ConsumedRecord): ConsumedRecord {
+  const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }));
+  return { ...record, key: copy(record.key), value: copy(record.value), headers };
+}
+
+export function positionOf({ topic, partition, offset }: messages.PartitionOffset): messages.PartitionOffset {
+  return { topic, partition, offset };
+}
+
+export function describePlace({ topic, partition }: Place): string {
+  return `topic ${topic}, partition ${partition}`;
 }
 
 /** Returns an upper bound of the encoded size of a record or message. */
 export function sizeOf(item: { key?: Buffer; value?: Buffer; body?: Buffer; headers: Header[] }): number {
-  let size = 192 + (item.key?.length ?? 0) + ((item.value ?? item.body)?.length ?? 0);
+  let size = RECORD_OVERHEAD_BYTES + (item.key?.length ?? 0) + ((item.value ?? item.body)?.length ?? 0);
   for (const { key, value } of item.headers) size += 48 + Buffer.byteLength(key) + (value?.length ?? 0);
   return size;
 }
 
 /** Removes and returns the first items that fit into one request, and at least one. */
-export function takeRequest<T>(items: T[], size: (item: T) => number): T[] {
+export function takeRequest<T>(items: T[], size: (item: T) => number, maxItems = MAX_REQUEST_RECORDS): T[] {
   let bytes = 0;
-  const end = items.findIndex((item, index) => ((bytes += size(item)) > 4 << 20 && index > 0) || index === 10_000);
+  const end = items.findIndex((item, index) => ((bytes += size(item)) > 4 << 20 && index > 0) || index === maxItems);
   return items.splice(0, end < 0 ? items.length : end);
 }
 
@@ -100,15 +144,27 @@ function isTraceparent(header: Header): boolean {
 
 function toHeaders({ headers = [], traceparent }: Envelope, tracer: Tracer): Header[] {
   const list = headers instanceof Array ? headers : Object.entries(headers).map(([key, value]) => ({ key, value }));
-  const encoded = list.map(({ key, value }) => ({ key, value: toBytes("header value", value) }));
+  const encoded = list.map(({ key, value }) => ({ key: toText(key), value: toBytes("header value", value) }));
   const context = traceparent ?? (encoded.some(isTraceparent) ? undefined : tracer?.());
   if (!context) return encoded;
   return [...encoded.filter((header) => !isTraceparent(header)), { key: "traceparent", value: Buffer.from(context) }];
 }
 
+/** A program in JavaScript can pass a number as a header's name. */
+function toText(name: unknown): string {
+  return String(name);
+}
+
 function toBytes(name: string, data: unknown): Buffer | undefined {
+  return copy(checkData(name, data));
+}
+
+function copy(data: Data | undefined): Buffer | undefined {
+  return data === undefined ? undefined : Buffer.from(data);
+}
+
+function checkData(name: string, data: unknown): Data | undefined {
   if (data === undefined || data === null) return undefined;
-  if (typeof data === "string") return Buffer.from(data);
-  if (isUint8Array(data)) return Buffer.from(data);
+  if (typeof data === "string" || isUint8Array(data)) return data;
   throw invalid(`invalid ${name} of type ${typeof data}: use a string, a Buffer or a Uint8Array`);
 }

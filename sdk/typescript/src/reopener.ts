@@ -32,6 +32,12 @@ export class Reopener {
 
   /** Waits until the stream that ended with this error may be opened again, or until the caller stops. */
   async pause(error: TidemillError | undefined): Promise<void> {
+    await this.wait(error);
+    if (error && !isRenewal(error) && !this.stop.aborted) this.connection.counters.reconnects++;
+  }
+
+  /** The same wait, for a call that is not a stream. */
+  async wait(error: TidemillError | undefined): Promise<void> {
     if (this.stop.aborted || isRenewal(error)) return;
     if (error && !this.awaits(error)) this.connection.warn(`retrying: ${error.message}`);
     else if (error && performance.now() >= this.logAt) {

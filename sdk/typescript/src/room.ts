@@ -29,6 +29,8 @@ export class Room {
   /** By destination, which is undefined for callers that name none. No list is empty. */
   private readonly waiting = new Map<string | undefined, Waiter[]>();
   private admitting = false;
+  /** Whether the last caller that got room may not have added its record yet. */
+  private promised = false;
 
   get isEmpty(): boolean {
     return this.total === 0;
@@ -39,6 +41,7 @@ export class Room {
     if (held === 0) this.held.delete(name);
     else this.held.set(name, held);
     this.total += bytes;
+    if (bytes > 0) this.promised = false;
   }
 
   free(name: string, bytes: number): void {
@@ -48,6 +51,10 @@ export class Room {
 
   /** Resolves when there is room, in turn with the earlier calls for the same destination. */
   wait(name: string | undefined): Promise<void> {
+    if (!this.promised && this.waiting.size === 0 && this.hasRoom(name)) {
+      this.promised = true;
+      return Promise.resolve();
+    }
     const waiters = this.waiting.get(name) ?? [];
     this.waiting.set(name, waiters);
     let resolve!: Waiter["resolve"], reject!: Waiter["reject"];
@@ -69,16 +76,21 @@ export class Room {
     // The newest caller must be awaiting its promise first, so that it continues before this function does.
     await Promise.resolve();
     for (let waiter; (waiter = this.takeWaiter());) {
+      this.promised = true;
       waiter.resolve();
       await waiter.promise;
     }
     this.admitting = false;
   }
 
+  private hasRoom(name: string | undefined): boolean {
+    if (this.total < MAX_HELD_BYTES) return true;
+    return name !== undefined && (this.held.get(name) ?? 0) < RESERVE_BYTES && this.total < MAX_BYTES_WITH_RESERVE;
+  }
+
   private takeWaiter(): Waiter | undefined {
     for (const [name, waiters] of this.waiting) {
-      const hasReserve = name !== undefined && (this.held.get(name) ?? 0) < RESERVE_BYTES;
-      if (this.total >= (hasReserve ? MAX_BYTES_WITH_RESERVE : MAX_HELD_BYTES)) continue;
+      if (!this.hasRoom(name)) continue;
       // The destination moves to the end, so that the destinations take turns.
       this.waiting.delete(name);
       if (waiters.length > 1) this.waiting.set(name, waiters);

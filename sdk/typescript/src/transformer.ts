@@ -1,9 +1,12 @@
 import type { Connection, Limits } from "./connection.js";
+import { refuseOptions, toConsumeRequest, type GroupOptions, type Topics } from "./consume-options.js";
 import { describe, invalid, TidemillError } from "./errors.js";
-import { Feed, toConsumeRequest, type ConsumeOptions, type Topics } from "./feed.js";
+import { FailurePolicy } from "./failures.js";
+import { Feed } from "./feed.js";
 import type { Record as WireRecord, Transaction } from "./gen/tidemill/v1/common.js";
 import { MessagesService, type ConsumeResponse } from "./gen/tidemill/v1/messages.js";
 import { TransactionsService } from "./gen/tidemill/v1/transactions.js";
+import { Notices } from "./notices.js";
 import { sizeOf, takeRequest, toRecord, traced } from "./records.js";
 import type { ConsumedRecord, Data, RecordFields } from "./records.js";
 import { Reopener } from "./reopener.js";
@@ -33,7 +36,7 @@ export interface OutputRecord extends RecordFields {
 export type Transformation = (record: ConsumedRecord) => readonly OutputRecord[] | Promise<readonly OutputRecord[]>;
 
 /** The settings of the exactly-once helper. `waitForCreation` also applies to the topics of the outputs. */
-export interface TransformOptions extends ConsumeOptions {
+export interface TransformOptions extends GroupOptions {
   /** Identifies this instance across restarts. A new instance with the same id stops it with `PRODUCER_FENCED`. */
   transactionalId: string;
 }
@@ -42,18 +45,27 @@ export interface TransformOptions extends ConsumeOptions {
 export class Transformer {
   private transaction: Transaction | undefined;
   private open = false;
+  private readonly policy: FailurePolicy;
 
   constructor(
     private readonly connection: Connection,
     private readonly options: TransformOptions,
     private readonly transformation: Transformation,
     private readonly stop: AbortSignal,
-  ) {}
+  ) {
+    this.policy = new FailurePolicy(connection, options);
+  }
 
   async run(topics: Topics): Promise<void> {
     const { connection, options, stop } = this;
     if (!options.transactionalId) throw invalid("transactionalId is required");
     const request = toConsumeRequest(topics, options);
+    refuseOptions(
+      options,
+      ["concurrency", "batchSize", "batchWaitMs", "deadLetterTopic", "maxAttempts", "atMostOnce"],
+      "transform does not support it",
+    );
+    const notices = new Notices(connection, options);
     const streams = new Reopener(connection, options, stop);
     /** Returns an error after which the helper continues or stops in order, and throws any other. */
     const recoverable = (thrown: unknown): TidemillError => {
@@ -65,7 +77,7 @@ export class Transformer {
       while (!stop.aborted) {
         let error = await this.prepare().then(() => undefined, recoverable);
         if (!error) {
-          const feed = new Feed(connection, request, options, stop);
+          const feed = new Feed(connection, request, notices, stop);
           try {
             for (let response; !error && (response = await feed.next());) {
               const outputs = await this.transform(feed, response);
@@ -75,6 +87,8 @@ export class Transformer {
           } finally {
             feed.close();
           }
+          // Another member has this instance now, and a new stream would take it back.
+          if (request.instance && feed.error?.code === "FENCED_MEMBER") throw feed.error;
           error ??= feed.error && recoverable(feed.error);
         }
         if (error?.code === "UNKNOWN_TRANSACTION") this.transaction = undefined;
@@ -121,7 +135,8 @@ export class Transformer {
         outputs.get(topic)?.push(record);
       }
     };
-    for (const record of response.records) if (!(await feed.handle(traced(record), collect))) return undefined;
+    for (const record of response.records)
+      if (!(await feed.handle(traced(record), collect, this.policy))) return undefined;
     return outputs;
   }
 
@@ -129,6 +144,7 @@ export class Transformer {
     const { connection } = this;
     if (token.length === 0) return;
     this.open = true;
+    const count = [...outputs.values()].reduce((sum, records) => sum + records.length, 0);
     for (const [topic, rest] of outputs) {
       while (rest.length > 0) {
         const records = takeRequest(rest, sizeOf);
@@ -141,6 +157,7 @@ export class Transformer {
     // A stop lets the running attempt finish.
     const commit = () => connection.call(TransactionsService.commitTransaction, request);
     this.transaction = (await connection.repeat(commit, { signal: this.stop })).transaction;
+    connection.counters.published += count;
     this.open = false;
   }
 }

@@ -1,3 +1,8 @@
+import { setImmediate } from "node:timers/promises";
+
+/** How long handlers may run before streams and timers get a turn. */
+const PACE_MS = 5;
+
 const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
@@ -34,21 +39,44 @@ export class Condition {
   }
 }
 
+/** Gives the event loop a turn now and then. Awaiting a resolved promise does not. */
+export class Pacer {
+  private due = 0;
+  private pausing: Promise<void> | undefined;
+
+  isDue(now: number): boolean {
+    return now >= this.due;
+  }
+
+  pause(): Promise<void> {
+    return (this.pausing ??= setImmediate().then(() => {
+      this.due = performance.now() + PACE_MS;
+      this.pausing = undefined;
+    }));
+  }
+}
+
 /** The pauses between retries, which double from 50 ms to 2 seconds. */
 export class Backoff {
-  private attempts = 0;
+  /** The number of pauses since the last reset. */
+  attempts = 0;
 
   reset(): void {
     this.attempts = 0;
   }
 
+  /** Returns the duration of the next pause, but at least `minimumMs`. */
+  next(minimumMs: number): number {
+    const pauseMs = Math.min(50 * 2 ** this.attempts++ * (1 + Math.random() / 2), 2000 - Math.random() * 400);
+    return Math.max(pauseMs, minimumMs);
+  }
+
   /** Waits for the next pause, but at least `minimumMs`. It returns early if a signal is aborted. */
   async wait(minimumMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
-    const pauseMs = Math.min(50 * 2 ** this.attempts++ * (1 + Math.random() / 2), 2000 - Math.random() * 400);
     let timer: NodeJS.Timeout | undefined;
     let subscriptions: (() => void)[] = [];
     await new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, Math.max(pauseMs, minimumMs));
+      timer = setTimeout(resolve, this.next(minimumMs));
       subscriptions = signals.map((signal) => onAbort(signal, resolve));
     });
     clearTimeout(timer);

@@ -1,9 +1,11 @@
 import { cancelled, type Connection } from "./connection.js";
-import { describe, integer, TidemillError } from "./errors.js";
+import { describe, integer, streamEnded, TidemillError } from "./errors.js";
 import { QueuesService, type ReceiveResponse } from "./gen/tidemill/v1/queues.js";
-import { Lease, Reject, RetryLater } from "./lease.js";
+import { Lease, LeaseHolder, Reject, RetryLater } from "./lease.js";
 import { traced, type QueueMessage } from "./records.js";
 import { Reopener } from "./reopener.js";
+import { Scheduler } from "./scheduler.js";
+import { memberName } from "./text.js";
 import { Condition, isAborted, onAbort } from "./waiting.js";
 
 /** Messages that are in transit when a stream is cancelled stay leased, so a stop waits this long for them. */
@@ -21,6 +23,10 @@ export type MessageHandler = (message: QueueMessage, signal: AbortSignal) => unk
 export interface WorkOptions {
   /** How many handlers run at once, from 1 to 10,000. Default: 1. */
   concurrency?: number;
+  /** How many more messages are leased, so that a free handler need not wait for the broker. Up to 10,000. Default: 0. */
+  prefetch?: number;
+  /** The worker's name in the queue's description. Default: `HOST-PID`. */
+  name?: string;
   /** The duration of the leases, which the worker extends. Default: the queue's setting. */
   leaseMs?: number;
   /** Waits for a queue that does not exist, and logs that, instead of failing with `UNKNOWN_QUEUE`. Default: false. */
@@ -31,10 +37,13 @@ export interface WorkOptions {
 
 /** Receives the messages of a queue and runs their handlers. */
 export class Worker {
-  private readonly concurrency: number;
+  /** The most messages that the worker holds. */
+  private readonly capacity: number;
+  private readonly handlers: Scheduler;
+  private readonly holder: LeaseHolder;
   private readonly leaseMs: number | undefined;
-  /** The messages that wait behind a running one, by FIFO key. */
-  private readonly waiting = new Map<string, Lease[]>();
+  /** The messages that have not started, by FIFO key. A message without one is its own key. */
+  private readonly waiting = new Map<string | Lease, Lease[]>();
   private readonly settled = new Condition();
   private readonly streams: Reopener;
   private held = 0;
@@ -48,7 +57,10 @@ export class Worker {
     private readonly handler: MessageHandler,
     private readonly stop: AbortSignal,
   ) {
-    this.concurrency = integer("concurrency", options.concurrency ?? 1, 1, 10_000);
+    const concurrency = integer("concurrency", options.concurrency ?? 1, 1, 10_000);
+    this.capacity = concurrency + integer("prefetch", options.prefetch ?? 0, 0, 10_000);
+    this.handlers = new Scheduler(concurrency);
+    this.holder = new LeaseHolder(connection, queue, memberName(options.name));
     this.leaseMs = integer("leaseMs", options.leaseMs, 1, 12 * 3_600_000);
     this.streams = new Reopener(connection, options, stop);
   }
@@ -88,9 +100,9 @@ export class Worker {
     const stream = this.connection.queues.receiveStream();
     const ended = new Promise<unknown>((resolve) => {
       stream.on("error", resolve);
-      stream.on("end", () => resolve(new TidemillError("NOT_READY", "the stream ended", { retryable: true })));
+      stream.on("end", () => resolve(streamEnded()));
     });
-    let unusedCredit = Math.max(this.concurrency - this.held, 0);
+    let unusedCredit = Math.max(this.capacity - this.held, 0);
     const cancelIfDrained = (): void => {
       if (this.stop.aborted && unusedCredit <= 0) stream.cancel();
     };
@@ -99,10 +111,18 @@ export class Worker {
       this.accept(response);
       cancelIfDrained();
     });
-    stream.write({ queue, leaseMs, credit: unusedCredit, allowRenewal: true });
+    stream.write({ queue, leaseMs, credit: unusedCredit, allowRenewal: true, workerName: this.holder.workerName });
+    let owedCredit = 0;
+    const grant = (): void => {
+      if (!this.grantCredit || this.stop.aborted) return;
+      unusedCredit += owedCredit;
+      stream.write({ queue: "", credit: owedCredit });
+      owedCredit = 0;
+    };
+    // The messages that one response has settled share one grant.
     this.grantCredit = (credit) => {
-      unusedCredit += credit;
-      stream.write({ queue: "", credit });
+      if (owedCredit === 0) process.nextTick(grant);
+      owedCredit += credit;
     };
     let drainTimer: NodeJS.Timeout | undefined;
     const forget = onAbort(this.stop, () => {
@@ -120,38 +140,53 @@ export class Worker {
   private accept({ messages, leaseMs, readError }: ReceiveResponse): void {
     this.streams.backoff.reset();
     if (readError) this.connection.warn(`queue ${this.queue} cannot read a partition: ${readError}`);
-    const leases = messages.map((message) => new Lease(this.connection, this.queue, traced(message), leaseMs));
+    const leases = messages.map((message) => new Lease(this.holder, traced(message), leaseMs));
     for (const lease of leases) {
-      const key = this.fifo ? lease.message.key?.toString("latin1") : undefined;
-      const waiting = key === undefined ? undefined : this.waiting.get(key);
+      const key = (this.fifo ? lease.message.key?.toString("latin1") : undefined) ?? lease;
+      const waiting = this.waiting.get(key);
       this.held++;
       if (this.stop.aborted) void this.returnUnstarted([lease]);
       else if (waiting) waiting.push(lease);
-      else void this.runInOrder(key, [lease]);
+      else this.schedule(key, [lease]);
     }
   }
 
-  private async runInOrder(key: string | undefined, leases: Lease[]): Promise<void> {
-    if (key !== undefined) this.waiting.set(key, leases);
-    for (let lease; !this.stop.aborted && (lease = leases.shift());) {
-      const acknowledged = await this.handle(lease);
-      if (!acknowledged) await this.returnUnstarted(leases.splice(0));
-      this.free(1);
-    }
-    if (key !== undefined) this.waiting.delete(key);
-    await this.returnUnstarted(leases.splice(0));
+  /** Lets the first of the messages wait for a handler. The others start only after it is acknowledged. */
+  private schedule(key: string | Lease, leases: Lease[]): void {
+    this.waiting.set(key, leases);
+    const run = async (freeHandler: () => void): Promise<void> => {
+      const lease = this.stop.aborted ? undefined : leases.shift();
+      if (lease) {
+        const acknowledged = await this.handle(lease, freeHandler);
+        if (!acknowledged) await this.returnUnstarted(leases.splice(0));
+        this.free(1);
+      }
+      if (leases.length > 0 && !this.stop.aborted) {
+        this.schedule(key, leases);
+        return;
+      }
+      this.waiting.delete(key);
+      void this.returnUnstarted(leases.splice(0));
+    };
+    this.handlers.add({ run });
   }
 
   /** Returns whether the message was acknowledged. */
-  private async handle(lease: Lease): Promise<boolean> {
+  private async handle(lease: Lease, freeHandler: () => void): Promise<boolean> {
+    const { counters } = this.connection;
+    if (lease.lost.aborted) return false;
     try {
-      if (!lease.lost.aborted) await this.handler(lease.message, lease.lost);
+      await this.handler(lease.message, lease.lost);
     } catch (error) {
-      const expected = error instanceof RetryLater || error instanceof Reject || lease.lost.aborted;
+      freeHandler();
+      counters.handlerFailures++;
+      const expected = error instanceof RetryLater || error instanceof Reject || isAborted(lease.lost);
       if (!expected) this.connection.warn(`the handler failed for message ${lease.message.id}: ${describe(error)}`);
       await lease.fail(error);
       return false;
     }
+    freeHandler();
+    counters.handled++;
     return lease.acknowledge();
   }
 

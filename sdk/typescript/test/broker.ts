@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
 import { ErrorInfo, RetryInfo } from "#internal/gen/google/rpc/error_details";
 import { Status } from "#internal/gen/google/rpc/status";
+import { Condition } from "#internal/waiting";
 import { connect, type Client, type ConnectOptions } from "tidemill";
 import * as messages from "tidemill/v1/messages";
 import { QueuesService, type QueuesServer } from "tidemill/v1/queues";
@@ -66,11 +67,39 @@ export function open(t: Scope, port: number, options: ConnectOptions = {}): { cl
   return { client, warnings };
 }
 
+/** Starts a server and returns its client. The client is closed first, so that its consumers stop without an error. */
+export async function openServer(t: Scope, methods: Parameters<typeof serve>[1]): Promise<ReturnType<typeof open>> {
+  const { port, stop } = await serve({ after: () => undefined }, methods);
+  const opened = open(t, port);
+  t.after(stop);
+  return opened;
+}
+
 /** Returns a promise, and the function that resolves it. */
 export function latch(): [Promise<void>, () => void] {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   return [released, release];
+}
+
+/** A list whose items a test can wait for. */
+export class Log<Item> {
+  readonly items: Item[] = [];
+  private readonly changed = new Condition();
+
+  readonly add = (item: Item): void => {
+    this.items.push(item);
+    this.changed.notify();
+  };
+
+  async find(matches: (item: Item, index: number) => boolean): Promise<Item> {
+    await this.changed.until(() => this.items.some(matches));
+    return this.items.find(matches) as Item;
+  }
+
+  at(index: number): Promise<Item> {
+    return this.find((_, each) => each === index);
+  }
 }
 
 export function temporaryFolder(t: Scope): string {

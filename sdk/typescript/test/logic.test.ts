@@ -6,12 +6,14 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { Metadata, status } from "@grpc/grpc-js";
 import { fallbackDelayMs } from "#internal/lease";
+import { Pauses } from "#internal/pauses";
 import { takeRequest, toRecord } from "#internal/records";
 import { Room } from "#internal/room";
 import { resolveSettings } from "#internal/settings";
+import { errorText } from "#internal/text";
 import { connect, TidemillError } from "tidemill";
 import { ConsumedRecord } from "tidemill/v1/messages";
-import { ReleaseRequest } from "tidemill/v1/queues";
+import { RejectRequest, ReleaseRequest } from "tidemill/v1/queues";
 
 test("arguments take precedence over variables, and a token turns TLS on", () => {
   assert.equal(resolveSettings({}, {}).tls, false);
@@ -86,6 +88,44 @@ test("the delay of a failing message doubles up to 30 seconds", () => {
 test("a request that was written for version 0.4.0 needs no newer field", () => {
   const request: ReleaseRequest = { queue: "q", receipts: [], error: "", notStarted: true };
   assert.deepEqual(ReleaseRequest.decode(ReleaseRequest.encode(request).finish()), ReleaseRequest.create(request));
+  const rejection: RejectRequest = { queue: "q", receipts: [], error: "" };
+  assert.equal(RejectRequest.decode(RejectRequest.encode(rejection).finish()).workerName, "");
+});
+
+test("an error's text is valid UTF-8 of at most 1,024 bytes", () => {
+  assert.equal(errorText(new Error("€".repeat(400))), "€".repeat(341));
+  assert.equal(errorText("a\ud800"), "a\ufffd");
+});
+
+test("the last pause or resumption that covers a partition counts", () => {
+  const pauses = new Pauses();
+  const after = (partitions: number[], paused: boolean): number[] => {
+    pauses.set("g", "t", partitions, paused);
+    return [0, 1, 2].filter((partition) => pauses.has("g", { topic: "t", partition }));
+  };
+  assert.deepEqual([after([1], true), after([], true), after([0, 1], false)], [[1], [0, 1, 2], [2]]);
+  assert.equal(pauses.has("other", { topic: "t", partition: 2 }), false);
+  assert.deepEqual([after([0], true), after([], false)], [[0, 2], []]);
+});
+
+test("an invalid option of a consumer, reader or worker is named", async () => {
+  const client = connect({ server: "127.0.0.1:1" });
+  const [group, handler] = ["g", () => []];
+  const calls: [Promise<void>, RegExp][] = [
+    [client.consume("t", { group, concurrency: 0 }, handler), /concurrency 0: .* 1 to 10000/],
+    [client.consume("t", { group, batchSize: 2 }, handler), /batchSize: .*consumeBatches/],
+    [client.consume("t", { group, maxAttempts: 2 }, handler), /maxAttempts: .*deadLetterTopic/],
+    [client.consume("t", { group, deadLetterTopic: "t" }, handler), /deadLetterTopic t: .*does not read/],
+    [client.consume("t", { group, deadLetterTopic: "d", atMostOnce: true }, handler), /deadLetterTopic: .*atMostOnce/],
+    [client.consumeBatches("t", { group, batchWaitMs: 60_001 }, handler), /batchWaitMs 60001: .* 0 to 60000/],
+    [client.transform("t", { group, transactionalId: "x", ...{ concurrency: 2 } }, handler), /concurrency: transform/],
+    [client.work("q", { prefetch: -1 }, handler), /prefetch -1: .* 0 to 10000/],
+  ];
+  await Promise.all(calls.map(([call, message]) => assert.rejects(call, { code: "INVALID_ARGUMENT", message })));
+  assert.throws(() => client.read("t", { offset: 1n }), /offset: use it only with partition/);
+  assert.throws(() => client.read("t", { partition: 0, offset: -1n }), /invalid offset -1: use a bigint/);
+  assert.throws(() => client.pause(group, "t", 0.5), /invalid partition 0.5/);
+  await client.close();
 });
 
 test("offsets keep all 63 bits", () => {

@@ -1,0 +1,164 @@
+import { BatchReader } from "./batch-reader.js";
+import type { PartitionAssignment, PartitionDelivery } from "./gen/tidemill/v1/messages.js";
+import type { Notices } from "./notices.js";
+import { traceparentOf, type ConsumedRecord, type Place } from "./records.js";
+
+/** How many records are decoded at once for a caller that takes them singly. */
+const DECODE_AHEAD = 64;
+
+/** A decoded record that is not processed yet. */
+export interface Pending {
+  record: ConsumedRecord;
+  /** A handler may change the record, so its offset is kept here too. */
+  offset: bigint;
+  /** When its delivery arrived, as a time of `performance.now()`. */
+  arrived: number;
+}
+
+/** The unprocessed records of one assignment. Batches stay encoded until their records are needed. */
+export class Backlog {
+  private unopened: DeliveryReader[] = [];
+  private current: DeliveryReader | undefined;
+  private decoded: Pending[] = [];
+  /** How many of `decoded` are processed. */
+  private removed = 0;
+  /** The offset after everything that is decoded. */
+  private decodedUntil: bigint;
+  /** The ends of the opened deliveries that are not known to be processed. */
+  private ends: bigint[] = [];
+  private gapsUntil = 0n;
+
+  constructor(
+    private readonly assignment: PartitionAssignment,
+    private readonly notices: Notices,
+  ) {
+    this.decodedUntil = assignment.offset;
+  }
+
+  /** Everything before this offset is processed. */
+  get offset(): bigint {
+    return this.decoded[this.removed]?.offset ?? this.decodedUntil;
+  }
+
+  /** The number of decoded records. */
+  get size(): number {
+    return this.decoded.length - this.removed;
+  }
+
+  /** Whether a delivery is not completely decoded. */
+  get hasEncoded(): boolean {
+    return this.current !== undefined || this.unopened.length > 0;
+  }
+
+  push(delivery: PartitionDelivery): void {
+    // The window does not bound deliveries that only move the position, and the next one moves it further.
+    if (this.unopened.at(-1)?.isEmpty) this.unopened.pop();
+    this.unopened.push(new DeliveryReader(this.assignment, delivery));
+  }
+
+  /** Starts on the next delivery, unless one is being decoded. It reports the gap before its records. */
+  async open(): Promise<void> {
+    const next = this.current ? undefined : this.unopened.shift();
+    if (!next) return;
+    const { gap, nextOffset } = next.delivery;
+    // After a rewind, the broker reports the same gap again.
+    if (gap && gap.to > this.gapsUntil) {
+      await this.notices.gap(this.assignment, { ...gap, from: gap.from > this.gapsUntil ? gap.from : this.gapsUntil });
+      this.gapsUntil = gap.to;
+    }
+    this.current = next;
+    this.ends.push(nextOffset);
+  }
+
+  /** Decodes the open delivery until there are `count` records or it ends. */
+  decode(count: number): void {
+    const { current } = this;
+    if (!current || this.size >= count) return;
+    let offset = 0n;
+    while (this.size < count) {
+      const record = current.next();
+      if (!record) {
+        [this.current, this.decodedUntil] = [undefined, current.delivery.nextOffset];
+        return;
+      }
+      ({ offset } = record);
+      this.decoded.push({ record, offset, arrived: current.arrived });
+    }
+    this.decodedUntil = offset + 1n;
+  }
+
+  /** Returns a decoded record without removing it. */
+  at(index: number): Pending | undefined {
+    return this.decoded[this.removed + index];
+  }
+
+  /** Returns the first record, or undefined at the end of the open delivery. */
+  first(): Pending | undefined {
+    if (this.size === 0) this.decode(DECODE_AHEAD);
+    return this.at(0);
+  }
+
+  /** Returns the first decoded records in a new array. */
+  records(count: number): ConsumedRecord[] {
+    return this.decoded.slice(this.removed, this.removed + count).map(({ record }) => record);
+  }
+
+  /** Marks the first decoded records as processed. */
+  remove(count: number): void {
+    this.removed += count;
+    if (this.size === 0) [this.decoded, this.removed] = [[], 0];
+  }
+
+  /** Returns whether a delivery has been processed completely since the last call. */
+  takeFinished(): boolean {
+    const { ends, offset } = this;
+    this.ends = ends.filter((end) => end > offset);
+    return this.ends.length < ends.length;
+  }
+
+  /** Drops all records, and keeps the offset. */
+  clear(): void {
+    this.decodedUntil = this.offset;
+    [this.unopened, this.current, this.decoded, this.removed, this.ends] = [[], undefined, [], 0, []];
+  }
+}
+
+/** Returns the records of one delivery, whether the broker has decoded them or not. */
+class DeliveryReader {
+  readonly arrived = performance.now();
+  private batch: BatchReader | undefined;
+  private nextBatch = 0;
+  private nextRecord = 0;
+
+  constructor(
+    private readonly place: Place,
+    readonly delivery: PartitionDelivery,
+  ) {}
+
+  get isEmpty(): boolean {
+    const { gap, batches, records } = this.delivery;
+    return !gap && batches.length + records.length === 0;
+  }
+
+  next(): ConsumedRecord | undefined {
+    const { delivery } = this;
+    for (;;) {
+      const record = this.batch?.next();
+      if (record) {
+        if (record.offset >= delivery.offset && record.offset < delivery.nextOffset) return record;
+        continue;
+      }
+      const stored = delivery.batches[this.nextBatch++];
+      this.batch = stored && new BatchReader(this.place, stored);
+      if (!stored) return this.nextDecoded();
+    }
+  }
+
+  private nextDecoded(): ConsumedRecord | undefined {
+    const record = this.delivery.records[this.nextRecord++];
+    if (!record) return undefined;
+    const { topic, partition } = this.place;
+    const { offset, key, value, headers, timestampMs } = record;
+    return { topic, partition, offset, key, value, headers, timestampMs, traceparent: traceparentOf(headers) };
+  }
+}

@@ -1,0 +1,120 @@
+import { integer, invalid, nonEmpty } from "./errors.js";
+import type { StartAt } from "./gen/tidemill/v1/group.js";
+import { ConsumeRequest } from "./gen/tidemill/v1/messages.js";
+import type { NoticeOptions } from "./notices.js";
+import type { ConsumedRecord } from "./records.js";
+import { memberName } from "./text.js";
+
+/** Topic names, or a regular expression that whole names must match, including those of topics created later. */
+export type Topics = string | readonly string[] | { pattern: string };
+
+/** What to do about a record whose handler failed. After `stop`, the consumer rejects with the handler's error. */
+export type ErrorAction = "retry" | "skip" | "stop";
+
+/** Handles one record. It may return a promise, and fails by throwing or rejecting. */
+export type RecordHandler = (record: ConsumedRecord) => unknown;
+
+/**
+ * Handles consecutive records of one partition, in a list that is never empty. If it fails, it gets each of those
+ * records again in a list of its own, so it should store a list atomically or idempotently.
+ */
+export type BatchHandler = (records: ConsumedRecord[]) => unknown;
+
+/** The settings of any member of a group. If a callback throws, the member stops and rejects with that error. */
+export interface GroupOptions extends NoticeOptions {
+  /** The consumer group, whose members share the partitions and the committed offsets. */
+  group: string;
+  /** Where to start in a partition without a committed offset. Default: `earliest`. */
+  start?: "earliest" | "latest" | Date;
+  /** The member's name in the group's description. Default: `instance`, or else `HOST-PID`. */
+  name?: string;
+  /** A stable name, such as a StatefulSet pod's. The member then keeps its partitions through a restart. */
+  instance?: string;
+  /** Waits for a topic that does not exist, and logs that, instead of failing with `UNKNOWN_TOPIC`. Default: false. */
+  waitForCreation?: boolean;
+  /** Stops the member after the running handlers. */
+  signal?: AbortSignal;
+  /**
+   * Called for each failure of the handler for a single record. Attempts count from 1 for each record and assignment.
+   * After `retry`, the record can still become a dead letter. Default: warn and retry.
+   */
+  onError?: (error: unknown, record: ConsumedRecord, attempt: number) => ErrorAction | Promise<ErrorAction>;
+}
+
+/** The settings of a consumer. */
+export interface ConsumeOptions extends GroupOptions {
+  /** How many partitions are handled at once, from 1 to 10,000. Brokers before 0.5.0 allow only 1. Default: 1. */
+  concurrency?: number;
+  /** Only for `consumeBatches`: the most records in a list, from 1 to 100,000. Default: 500. */
+  batchSize?: number;
+  /** Only for `consumeBatches`: how long a record waits for its list to fill, from 0 to 60,000. Default: 100. */
+  batchWaitMs?: number;
+  /** An existing topic that gets a record after `maxAttempts` failures, or when the handler throws `Reject`. */
+  deadLetterTopic?: string;
+  /** Only with `deadLetterTopic`: how often the handler is called for a record, at least 1. Default: 5. */
+  maxAttempts?: number;
+  /** Commits each record or list before its handler is called, and retries nothing. Default: false. */
+  atMostOnce?: boolean;
+}
+
+/** A consumer's handler, for single records or for lists. */
+export type Handler = { each: RecordHandler; list?: undefined } | { list: BatchHandler; each?: undefined };
+
+/** A consumer's checked options, with their defaults. */
+export interface ConsumerSettings {
+  concurrency: number;
+  /** 1 for a handler of single records. */
+  batchSize: number;
+  batchWaitMs: number;
+  deadLetterTopic: string | undefined;
+  maxAttempts: number;
+  atMostOnce: boolean;
+}
+
+/** Checks the arguments that all members have, and builds their request. */
+export function toConsumeRequest(topics: Topics, options: GroupOptions): ConsumeRequest {
+  const { group, start = "earliest", name } = options;
+  if (!group) throw invalid("group is required");
+  const instance = options.instance ? nonEmpty("instance", options.instance) : undefined;
+  return ConsumeRequest.create({
+    ...(typeof topics === "string" || topics instanceof Array
+      ? { topics: [topics].flat() }
+      : { pattern: topics.pattern }),
+    group,
+    startAt: toStartAt(start),
+    instance,
+    memberName: memberName(name || instance),
+    reportRevocations: true,
+    reportFailures: true,
+    revokeTimeoutMs: 300_000,
+    allowRenewal: true,
+  });
+}
+
+export function toStartAt(start: unknown): StartAt {
+  if (start === "earliest" || start === "latest") return { [start]: true };
+  if (start instanceof Date) return { timestampMs: BigInt(integer("start", start.getTime(), 0, 8.64e15)) };
+  throw invalid('invalid start: use "earliest", "latest" or a Date');
+}
+
+export function toConsumerSettings(options: ConsumeOptions, lists: boolean): ConsumerSettings {
+  const { deadLetterTopic, atMostOnce } = options;
+  if (!lists) refuseOptions(options, ["batchSize", "batchWaitMs"], "use it only with consumeBatches");
+  if (deadLetterTopic === undefined) refuseOptions(options, ["maxAttempts"], "use it only with deadLetterTopic");
+  else nonEmpty("deadLetterTopic", deadLetterTopic);
+  if (atMostOnce) refuseOptions(options, ["deadLetterTopic"], "it cannot be combined with atMostOnce");
+  return {
+    concurrency: integer("concurrency", options.concurrency ?? 1, 1, 10_000),
+    batchSize: lists ? integer("batchSize", options.batchSize ?? 500, 1, 100_000) : 1,
+    batchWaitMs: integer("batchWaitMs", options.batchWaitMs ?? 100, 0, 60_000),
+    deadLetterTopic,
+    maxAttempts: integer("maxAttempts", options.maxAttempts ?? 5, 1, 2 ** 32 - 1),
+    atMostOnce: Boolean(atMostOnce),
+  };
+}
+
+/** Throws if one of these options is set. */
+export function refuseOptions(options: ConsumeOptions, names: (keyof ConsumeOptions)[], advice: string): void {
+  const name = names.find((each) => options[each] !== undefined && options[each] !== false);
+  if (name) throw invalid(`invalid option ${name}: ${advice}`);
+}

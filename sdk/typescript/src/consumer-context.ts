@@ -1,0 +1,65 @@
+import type { Connection } from "./connection.js";
+import { toConsumeRequest, toConsumerSettings } from "./consume-options.js";
+import type { ConsumeOptions, ConsumerSettings, Handler, Topics } from "./consume-options.js";
+import { describe } from "./errors.js";
+import { FailurePolicy } from "./failures.js";
+import type { ConsumeRequest } from "./gen/tidemill/v1/messages.js";
+import { Notices } from "./notices.js";
+import type { Pauses } from "./pauses.js";
+import type { Place } from "./records.js";
+import { Reopener } from "./reopener.js";
+import { Scheduler } from "./scheduler.js";
+import { Pacer } from "./waiting.js";
+
+/** What all streams of one consumer share. A handler can outlive its stream, so the handlers are counted here. */
+export class ConsumerContext {
+  readonly request: ConsumeRequest;
+  readonly settings: ConsumerSettings;
+  readonly policy: FailurePolicy;
+  readonly notices: Notices;
+  readonly scheduler: Scheduler;
+  readonly streams: Reopener;
+  readonly pacer = new Pacer();
+  /** What the consumer rejects with. A handler can throw anything, even `undefined`. */
+  failure: { error: unknown } | undefined;
+  private readonly stopper = new AbortController();
+  /** Aborted when no further handler may start. */
+  readonly stopping: AbortSignal = this.stopper.signal;
+  private readonly warnings = new Set<string>();
+
+  constructor(
+    readonly connection: Connection,
+    readonly pauses: Pauses,
+    topics: Topics,
+    options: ConsumeOptions,
+    readonly handler: Handler,
+  ) {
+    this.request = toConsumeRequest(topics, options);
+    this.settings = toConsumerSettings(options, handler.list !== undefined);
+    this.policy = new FailurePolicy(connection, options, this.settings);
+    for (const topic of this.request.topics) this.policy.checkTopic(topic);
+    this.notices = new Notices(connection, options);
+    this.scheduler = new Scheduler(this.settings.concurrency);
+    this.streams = new Reopener(connection, options, this.stopping);
+  }
+
+  stop(): void {
+    this.stopper.abort();
+  }
+
+  /** Stops the consumer in order. It rejects with the first error, and logs any later one. */
+  fail(error: unknown): void {
+    if (this.failure) this.connection.warn(`another failure while the consumer stops: ${describe(error)}`);
+    this.failure ??= { error };
+    this.stop();
+  }
+
+  isPaused(place: Place): boolean {
+    return this.pauses.has(this.request.group, place);
+  }
+
+  warnOnce(message: string): void {
+    if (!this.warnings.has(message)) this.connection.warn(message);
+    this.warnings.add(message);
+  }
+}

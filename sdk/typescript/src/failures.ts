@@ -1,0 +1,120 @@
+import type { Connection } from "./connection.js";
+import type { ConsumerSettings, GroupOptions } from "./consume-options.js";
+import { describe, invalid, isUnimplemented, TidemillError } from "./errors.js";
+import { MessagesService, PublishRequest, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
+import type { PublishDeadLetterRequest } from "./gen/tidemill/v1/messages.js";
+import { Reject } from "./lease.js";
+import { describePlace, type ConsumedRecord } from "./records.js";
+import { errorText } from "./text.js";
+import { Backoff } from "./waiting.js";
+
+/** What is remembered about a record whose handler has failed. It does not hold the record. */
+export class Retry {
+  attempts = 0;
+  /** Set once the record is to become a dead letter. The handler is then not called again. */
+  deadLetter: PublishDeadLetterRequest | undefined;
+  readonly backoff = new Backoff();
+
+  constructor(readonly position: PartitionOffset) {}
+}
+
+/** Decides what happens after a handler has failed, and writes dead letters. */
+export class FailurePolicy {
+  constructor(
+    private readonly connection: Connection,
+    private readonly options: GroupOptions,
+    private readonly settings: Partial<ConsumerSettings> = {},
+  ) {}
+
+  /** Throws if the consumer would read its own dead letters. */
+  checkTopic(topic: string): void {
+    if (topic === this.settings.deadLetterTopic)
+      throw invalid(`invalid deadLetterTopic ${topic}: use a topic that the consumer does not read`);
+  }
+
+  /** Notes the failure for a list whose records are then passed singly. */
+  listFailed(error: unknown, first: PartitionOffset, count: number): void {
+    this.connection.counters.handlerFailures++;
+    const list = `${count} records from ${describePosition(first)}`;
+    this.connection.warn(`retrying each record alone: the handler failed for ${list}: ${describe(error)}`);
+  }
+
+  /**
+   * Notes the failure for one record, and returns whether the record is skipped. Otherwise `retry` tells whether it is
+   * to become a dead letter. It throws if the consumer is to stop.
+   */
+  async recordFailed(error: unknown, record: ConsumedRecord, retry: Retry): Promise<boolean> {
+    const { onError, group } = this.options;
+    const { deadLetterTopic, maxAttempts = Infinity, atMostOnce } = this.settings;
+    this.connection.counters.handlerFailures++;
+    const attempts = ++retry.attempts;
+    const action = await onError?.(error, record, attempts);
+    if (action === "skip") return true;
+    if (action === "stop") throw error;
+    const rejected = error instanceof Reject;
+    if (deadLetterTopic && (rejected || attempts >= maxAttempts)) {
+      retry.deadLetter = {
+        group,
+        record: retry.position,
+        deadLetterTopic,
+        attempts,
+        rejected,
+        error: errorText(error),
+      };
+    } else if (!onError) {
+      const failure = `the handler failed at ${describePosition(retry.position)}: ${describe(error)}`;
+      this.connection.warn(atMostOnce ? failure : `retrying: ${failure}`);
+    }
+    return false;
+  }
+
+  /** Makes one attempt to write a dead letter, and returns the error if that fails. */
+  async writeDeadLetter(
+    request: PublishDeadLetterRequest,
+    position: PartitionOffset,
+    record: ConsumedRecord,
+  ): Promise<TidemillError | undefined> {
+    const { connection } = this;
+    const [source, topic] = [`the record at ${describePosition(position)}`, request.deadLetterTopic];
+    let gone = false;
+    try {
+      try {
+        ({ gone } = await connection.call(MessagesService.publishDeadLetter, request));
+      } catch (error) {
+        if (!isUnimplemented(error)) throw error;
+        await connection.call(MessagesService.publish, toCopy(request, position, record));
+      }
+    } catch (error) {
+      connection.warn(`retrying: cannot write ${source} to the dead-letter topic ${topic}: ${describe(error)}`);
+      return TidemillError.from(error);
+    }
+    connection.warn(`${source} is given up as a dead letter for topic ${topic}: ${request.error}`);
+    if (gone) connection.warn(`no dead letter was written, because retention or compaction has removed ${source}`);
+    else connection.counters.deadLetters++;
+    return undefined;
+  }
+}
+
+function describePosition(position: PartitionOffset): string {
+  return `${describePlace(position)}, offset ${position.offset}`;
+}
+
+/** Builds the dead letter for a broker before 0.5.0, which cannot copy the record itself. */
+function toCopy(request: PublishDeadLetterRequest, position: PartitionOffset, record: ConsumedRecord): PublishRequest {
+  const origin = Object.entries({
+    "origin-queue": request.group,
+    "origin-topic": position.topic,
+    "origin-partition": position.partition,
+    "origin-offset": position.offset,
+    deliveries: request.attempts,
+    "dead-letter-reason": request.rejected ? "rejected" : "max-deliveries",
+    "last-error": request.error,
+  });
+  const headers = [
+    ...record.headers.filter(({ key }) => !key.startsWith("tidemill-")),
+    ...origin.map(([name, value]) => ({ key: `tidemill-${name}`, value: Buffer.from(String(value)) })),
+  ];
+  const { key, value, timestampMs } = record;
+  const copy = { key, value, headers, timestampMs: timestampMs > 0n ? timestampMs : 0n };
+  return PublishRequest.create({ topic: request.deadLetterTopic, records: [copy] });
+}

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { status } from "@grpc/grpc-js";
+import { LIMITED, refusal } from "./broker.js";
+import { assigned, delivery, openSessions } from "./session.js";
+import { storedBatch } from "./stored-batch.js";
+
+test("a reader resumes at its offsets and ends, and repeats nothing", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const offsets: bigint[] = [];
+  const reading = (async () => {
+    for await (const { offset } of client.read("t", { partition: 0, offset: 11n, untilEnd: true }))
+      offsets.push(offset);
+  })();
+  const batches = [{ baseOffset: 10n, batch: storedBatch([0, 1, 3, 4].map((offsetDelta) => ({ offsetDelta }))) }];
+  const first = await sessions.at(0);
+  first.send({
+    assigned: [{ ...assigned(0)[0], offset: 11n, end: 16n }],
+    deliveries: [{ assignment: 1n, offset: 11n, nextOffset: 14n, batches }],
+  });
+  await first.update(0, { processed: 14n });
+  first.end(refusal(status.UNAVAILABLE, "NOT_READY", "", 0n));
+
+  const second = await sessions.at(1);
+  const { consume, partitions, ends } = (await second.requests.at(0)).start ?? {};
+  const at = (offset: bigint) => [{ topic: "t", partition: 0, offset }];
+  assert.deepEqual([consume?.group, consume?.offsets, partitions, ends], ["", at(14n), [0], at(16n)]);
+  second.send({ assigned: [{ ...assigned(0)[0], offset: 14n, end: 16n }], deliveries: [delivery(0, 14, 16)] });
+  second.end();
+  await reading;
+  assert.deepEqual(offsets, [11n, 13n, 14n, 15n]);
+});
+
+test("closing an iterator or its client cancels the stream", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const waiting = client.read("t");
+  const next = waiting.next();
+  const first = await sessions.at(0);
+  await Promise.all([waiting.return(), first.cancelled]);
+  assert.equal((await next).done, true);
+
+  const suspended = client.read("t");
+  const record = suspended.next();
+  const second = await sessions.at(1);
+  second.send({ assigned: assigned(0), deliveries: [delivery(0, 0, 2)] });
+  assert.equal((await record).value?.offset, 0n);
+  await Promise.all([client.close(), second.cancelled]);
+  assert.equal((await suspended.next()).done, true);
+});
