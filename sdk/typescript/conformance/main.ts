@@ -1,7 +1,7 @@
-// The program that the conformance suite drives. sdk/conformance/README.md describes its roles and events.
+// The program that the conformance suite drives. The pages in sdk/conformance describe its roles and events.
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, Reject, TidemillError, type Client, type Traced } from "tidemill";
+import { connect, Reject, TidemillError, type Client, type ConsumedRecord, type Gap, type Traced } from "tidemill";
 import { MessagesClient } from "tidemill/v1/messages";
 
 /** Each role uses some of these. */
@@ -34,6 +34,26 @@ interface Arguments {
   transactional_id: string;
   records: number;
   size: number;
+  batch_size?: number;
+  batch_wait_ms?: number;
+  dead_letter_topic?: string;
+  max_attempts?: number;
+  name?: string;
+  instance?: string;
+  at_most_once?: boolean;
+  prefetch?: number;
+  report_starts?: boolean;
+  report_counters?: boolean;
+  commands?: boolean;
+  paused?: number[];
+  fail_text?: string;
+  offset?: number;
+  since_ms?: number;
+  latest?: boolean;
+  until_end?: boolean;
+  limit?: number;
+  phase?: "publish" | "consume";
+  warmup?: number;
 }
 
 const args = JSON.parse(process.argv[2] ?? "{}") as Arguments;
@@ -63,6 +83,19 @@ function valueFields({ key, traceparent }: { key?: Buffer } & Traced, bytes: Buf
 
 function shouldFail(value: string): boolean {
   return value === args.fail_value && failures++ < (args.fail_times ?? Infinity);
+}
+
+function failure(value: string): Error {
+  return new (args.reject ? Reject : Error)(args.fail_text ?? `cannot handle ${value}`);
+}
+
+function recordFields(record: ConsumedRecord) {
+  const { topic, partition, offset } = record;
+  return { topic, partition, offset, ...valueFields(record, record.value) };
+}
+
+function onGap({ topic, partition }: Gap): Promise<void> {
+  return emit("gap", { topic, partition });
 }
 
 function lines(): AsyncIterable<string> {
@@ -130,29 +163,78 @@ async function publishLines(client: Client): Promise<void> {
   }
 }
 
-function consume(client: Client): Promise<void> {
-  return client.consume(
-    args.pattern ? { pattern: args.pattern } : args.topics,
-    {
-      group: args.group,
-      waitForCreation,
-      signal,
-      onError: args.skip ? () => "skip" : undefined,
-      onGap: ({ topic, partition }) => emit("gap", { topic, partition }),
-    },
-    async (record) => {
-      const { topic, partition, offset } = record;
-      const fields = { topic, partition, offset, ...valueFields(record, record.value) };
+async function consume(client: Client): Promise<void> {
+  const topics = args.pattern ? { pattern: args.pattern } : args.topics;
+  const options = {
+    group: args.group,
+    concurrency: args.concurrency,
+    batchSize: args.batch_size,
+    batchWaitMs: args.batch_wait_ms,
+    deadLetterTopic: args.dead_letter_topic,
+    maxAttempts: args.max_attempts,
+    name: args.name,
+    instance: args.instance,
+    atMostOnce: args.at_most_once,
+    waitForCreation,
+    signal,
+    onError: args.skip ? () => "skip" as const : undefined,
+    onGap,
+  };
+  let running = 0;
+  const handle = async (records: ConsumedRecord[]): Promise<void> => {
+    const all = records.map(recordFields);
+    const start = { topic: all[0]?.topic, partition: all[0]?.partition, offset: all[0]?.offset };
+    running++;
+    try {
+      if (args.report_starts) await emit("started", { ...start, running });
       if (args.handler_ms) await sleep(args.handler_ms);
-      const fail = shouldFail(fields.value);
-      await emit(fail ? "failed" : "handled", fields);
-      if (fail) throw new Error(`cannot handle ${fields.value}`);
-    },
-  );
+      const bad = all.find(({ value }) => value === args.fail_value);
+      if (bad && shouldFail(bad.value)) {
+        await emit("failed", bad);
+        throw failure(bad.value);
+      }
+      const batch = args.batch_size === undefined ? undefined : emit("batch", { ...start, count: all.length });
+      await Promise.all([batch, ...all.map((fields) => emit("handled", fields))]);
+    } finally {
+      running--;
+    }
+  };
+  if (args.paused?.length) client.pause(args.group, args.topics[0] ?? "", ...args.paused);
+  const consuming =
+    args.batch_size === undefined
+      ? client.consume(topics, options, (record) => handle([record]))
+      : client.consumeBatches(topics, options, handle);
+  await Promise.race([consuming, args.commands ? obey(client).then(() => consuming) : consuming]);
+}
+
+async function obey(client: Client): Promise<void> {
+  for await (const line of lines()) {
+    const { command, topic, partitions } = JSON.parse(line) as {
+      command: "pause" | "resume";
+      topic: string;
+      partitions?: number[];
+    };
+    client[command](args.group, topic, ...(partitions ?? []));
+    await emit(`${command}d`);
+  }
+}
+
+async function read(client: Client): Promise<void> {
+  const start = args.since_ms === undefined ? (args.latest ? "latest" : undefined) : new Date(args.since_ms);
+  const offset = args.offset === undefined ? undefined : BigInt(args.offset);
+  const options = { start, partition: args.partition, offset, untilEnd: args.until_end, onGap, signal } as const;
+  let count = 0;
+  for await (const record of client.read(args.topic, options)) {
+    const headers = record.headers.map(({ key, value }) => [key, value?.toString() ?? null]);
+    await emit("record", { ...recordFields(record), timestamp_ms: record.timestampMs, headers });
+    if (++count === args.limit) break;
+  }
+  await emit("end");
 }
 
 function work(client: Client): Promise<void> {
-  const options = { concurrency: args.concurrency, leaseMs: args.lease_ms, waitForCreation, signal };
+  const { concurrency, prefetch, name } = args;
+  const options = { concurrency, prefetch, name, leaseMs: args.lease_ms, waitForCreation, signal };
   return client.work(args.queue ?? "", options, async (message, lost) => {
     const fields = { id: message.id, deliveries: message.deliveries, ...valueFields(message, message.body) };
     await emit("started", fields);
@@ -164,7 +246,7 @@ function work(client: Client): Promise<void> {
     }
     const fail = shouldFail(fields.value);
     await emit(fail ? "failed" : "handled", fields);
-    if (fail) throw new (args.reject ? Reject : Error)(`cannot handle ${fields.value}`);
+    if (fail) throw failure(fields.value);
   });
 }
 
@@ -189,28 +271,79 @@ async function errors(client: Client): Promise<void> {
   }
 }
 
+/** Starts to measure, and returns a function that returns the rate of `records` and the CPU time for each. */
+function measure(): () => { rate: number; cpu_us: number } {
+  if (args.phase) void emit("measuring");
+  const [started, cpu] = [performance.now(), process.cpuUsage()];
+  return () => {
+    const { user, system } = process.cpuUsage(cpu);
+    const rate = Math.round((args.records * 1000) / (performance.now() - started));
+    return { rate, cpu_us: (user + system) / args.records };
+  };
+}
+
 async function bench(client: Client): Promise<void> {
+  const published = args.phase === "consume" ? undefined : await benchPublish(client, args.warmup ?? 0);
+  const consumed = args.phase === "publish" ? undefined : await benchConsume(client, args.warmup ?? 0);
+  const cpu = args.phase && { cpu_us: (published ?? consumed)?.cpu_us };
+  await emit("rate", { publish: published?.rate ?? 0, consume: consumed?.rate ?? 0, ...cpu });
+}
+
+async function benchPublish(client: Client, warmup: number) {
   const value = Buffer.alloc(args.size, "x");
   const failed: unknown[] = [];
   const onFailure = (error: unknown): number => failed.push(error);
-  const started = performance.now();
-  for (let index = 0; index < args.records && failed.length === 0; index++) {
-    await client.waitForRoom({ topic: args.topic });
-    client.publish(args.topic, value, { key: `key-${index}` }).catch(onFailure);
-  }
-  await client.flush();
-  if (failed.length > 0) throw failed[0];
-  const published = performance.now();
+  const publishRange = async (from: number, to: number): Promise<void> => {
+    for (let index = from; index < to && failed.length === 0; index++) {
+      await client.waitForRoom({ topic: args.topic });
+      client.publish(args.topic, value, { key: `key-${index}` }).catch(onFailure);
+    }
+    await client.flush();
+    if (failed.length > 0) throw failed[0];
+  };
+  await publishRange(0, warmup);
+  const result = measure();
+  await publishRange(warmup, warmup + args.records);
+  return result();
+}
+
+async function benchConsume(client: Client, warmup: number) {
   let count = 0;
+  let result = warmup === 0 ? measure() : undefined;
   await client.consume(args.topic, { group: args.group, signal }, () => {
-    if (++count === args.records) stopping.abort();
+    if (++count === warmup) result = measure();
+    if (count === warmup + args.records) stopping.abort();
   });
-  const rate = (ms: number): number => Math.round((args.records * 1000) / ms);
-  await emit("rate", { publish: rate(published - started), consume: rate(performance.now() - published) });
+  return result?.();
+}
+
+async function benchWork(client: Client): Promise<void> {
+  const last = new Map<string | undefined, number>();
+  let [count, outOfOrder, rate] = [0, 0, 0];
+  let result: ReturnType<typeof measure> | undefined;
+  const options = { concurrency: args.concurrency, prefetch: args.prefetch, signal };
+  await client.work(args.queue ?? "", options, async (message) => {
+    result ??= measure();
+    if (args.handler_ms) await sleep(args.handler_ms);
+    const [key, number] = [message.key?.toString("latin1"), parseInt(message.body.toString("latin1", 0, 20), 10)];
+    if (!(number > (last.get(key) ?? -1))) outOfOrder++;
+    last.set(key, number);
+    if (++count !== args.records) return;
+    ({ rate } = result());
+    stopping.abort();
+  });
+  await emit("rate", { work: rate, out_of_order: outOfOrder });
+}
+
+function reportCounters(client: Client): Promise<void> {
+  const snakeCase = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  const counters = Object.entries<number>({ ...client.counters() });
+  return emit("counters", Object.fromEntries(counters.map(([name, count]) => [snakeCase(name), count])));
 }
 
 async function main(): Promise<void> {
-  const role = new Map(Object.entries({ publish, consume, work, transform, create, errors, bench })).get(args.role);
+  const roles = { publish, consume, read, work, transform, create, errors, bench, bench_work: benchWork };
+  const role = new Map(Object.entries(roles)).get(args.role);
   if (!role) throw new Error(`unknown role ${args.role}`);
   process.on("SIGTERM", () => stopping.abort());
   await emit("ready");
@@ -221,6 +354,7 @@ async function main(): Promise<void> {
     if (!args.exit_without_close && args.close_timeout_ms === undefined) await client.close();
     process.stdin.destroy();
   }
+  if (args.report_counters) await reportCounters(client);
 }
 
 main().catch((error: unknown) => {
