@@ -26,6 +26,8 @@ type Client struct {
 	closeTimeout    time.Duration
 	room            room
 	rotation        rotation
+	counters        counters
+	pauses          pauses
 
 	closing      context.Context // Ends when Close is called.
 	stopAll      context.CancelFunc
@@ -34,10 +36,10 @@ type Client struct {
 	shutdown     func() error
 	disconnected chan struct{} // Closed when Close has finished.
 
-	mu         sync.Mutex // Also guards the queues of the lanes.
+	mu         sync.Mutex // Also guards the batches of the lanes.
 	lanes      map[destination]*lane
 	unreported error // The first failure of an asynchronous call since the last Flush.
-	running    int   // Calls of Consume, Work and Transform, and those that create a topic or queue.
+	running    int   // Calls that run handlers, and those that create a topic or queue.
 	callEnded  sync.Cond
 	closed     bool
 	cutShort   abandonment

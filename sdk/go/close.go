@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Close stops the running calls of Consume, Work and Transform, waits for them and for all records, and closes the connection.
+// Close stops the consumers, workers and transformations, waits for them and for all records, and closes the connection.
 // It returns the error of [Client.Flush]. A handler must not call it, because it waits for the handlers.
 // [Config.CloseTimeout] limits the wait, as described for [Client.Shutdown].
 func (c *Client) Close() error { return c.Shutdown(context.Background()) }

@@ -76,6 +76,11 @@ func TestWithASecureCluster(t *testing.T) {
 		"a FIFO key keeps its order after a failure":      fifoWorker,
 		"a transformation writes each output once":        transformation,
 		"a closed client refuses calls":                   closedClient,
+		"a bad record in a list becomes a dead letter":    deadLetter,
+		"a paused topic waits until it is resumed":        pausedTopic,
+		"at most once repeats no failed record":           atMostOnce,
+		"a reader starts at an offset":                    readerAtOffset,
+		"large requests keep their order":                 largeRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -202,5 +207,120 @@ func closedClient(t *testing.T, client *tidemill.Client) {
 	check(t, client.Close())
 	if _, err := client.Publish(t.Context(), "missing", tidemill.Record{}); !errors.Is(err, tidemill.ErrClosed) {
 		t.Errorf("a closed client gave %v", err)
+	}
+}
+
+func deadLetter(t *testing.T, client *tidemill.Client) {
+	fill(t, client, "lines", 5)
+	ctx, stop := limited(t)
+	config := tidemill.ConsumeConfig{Topics: []string{"lines"}, Group: "loader", Concurrency: 2, DeadLetterTopic: "bad-lines", MaxAttempts: 2}
+	var stored []string
+	store := func(_ context.Context, records []tidemill.ConsumedRecord) error {
+		if slices.ContainsFunc(records, func(r tidemill.ConsumedRecord) bool { return r.Offset == 2 }) {
+			return errors.New("cannot parse")
+		}
+		for _, record := range records {
+			stored = append(stored, string(record.Value))
+		}
+		if len(stored) == 4 {
+			stop()
+		}
+		return nil
+	}
+	if err := client.ConsumeBatches(ctx, config, store); !errors.Is(err, &tidemill.Error{Code: "UNKNOWN_TOPIC"}) {
+		t.Errorf("a missing dead-letter topic gave %v", err)
+	}
+	check(t, client.CreateTopic(ctx, "bad-lines", tidemill.TopicConfig{}))
+	check(t, client.ConsumeBatches(ctx, config, store))
+	equal(t, stored, []string{"0", "1", "3", "4"})
+	ctx, _ = limited(t)
+	for record, err := range client.Read(ctx, "bad-lines", tidemill.ReadConfig{}) {
+		check(t, err)
+		got := []string{string(record.Value), record.Headers.Traceparent()}
+		for _, name := range []string{"origin-queue", "origin-topic", "origin-partition", "origin-offset", "deliveries", "dead-letter-reason", "last-error"} {
+			got = append(got, string(record.Headers.Get("tidemill-"+name)))
+		}
+		equal(t, got, []string{"2", traceparent, "loader", "lines", "0", "2", "2", "max-deliveries", "cannot parse"})
+		break
+	}
+}
+
+func pausedTopic(t *testing.T, client *tidemill.Client) {
+	values := fill(t, client, "slow", 3)
+	ctx, stop := limited(t)
+	config := tidemill.ConsumeConfig{Topics: []string{"slow"}, Group: "slow-readers"}
+	var handled []string
+	paused, ended := make(chan struct{}, len(values)), make(chan error, 1)
+	go func() {
+		defer close(paused)
+		ended <- client.Consume(ctx, config, func(_ context.Context, record tidemill.ConsumedRecord) error {
+			handled = append(handled, string(record.Value))
+			client.Pause(config.Group, "slow")
+			paused <- struct{}{}
+			return nil
+		})
+	}()
+	<-paused
+	// The first record is committed while the topic is paused.
+	for range time.Tick(20 * time.Millisecond) {
+		group, err := pb.NewGroupsClient(client.Conn()).DescribeGroup(ctx, &pb.DescribeGroupRequest{Group: config.Group})
+		check(t, err)
+		if slices.ContainsFunc(group.Offsets, func(o *pb.GroupOffset) bool { return o.Committed > 0 }) {
+			break
+		}
+	}
+	stop()
+	check(t, <-ended)
+	equal(t, handled, values[:1])
+	client.Resume("slow-readers", "slow", 0)
+	equal(t, read(t, client, "slow", 2), values[1:])
+}
+
+func atMostOnce(t *testing.T, client *tidemill.Client) {
+	values := fill(t, client, "alarms", 3)
+	ctx, _ := limited(t)
+	config := tidemill.ConsumeConfig{Topics: []string{"alarms"}, Group: "alarms-readers", AtMostOnce: true}
+	var failed []string
+	config.OnError = func(record tidemill.ConsumedRecord, _ error) tidemill.Action {
+		failed = append(failed, string(record.Value))
+		return []tidemill.Action{tidemill.Retry, tidemill.Stop}[len(failed)-1]
+	}
+	cause := errors.New("the siren is broken")
+	if err := client.Consume(ctx, config, func(context.Context, tidemill.ConsumedRecord) error { return cause }); err != cause {
+		t.Errorf("Consume returned %v", err)
+	}
+	equal(t, failed, values[:2])
+	equal(t, read(t, client, "alarms", 1), values[2:])
+}
+
+func readerAtOffset(t *testing.T, client *tidemill.Client) {
+	values := fill(t, client, "history", 5)
+	ctx, _ := limited(t)
+	var got []string
+	for record, err := range client.Read(ctx, "history", tidemill.ReadConfig{Partition: new(uint32(0)), Offset: new(int64(3))}) {
+		check(t, err)
+		if got = append(got, string(record.Value)); len(got) == 2 {
+			break
+		}
+	}
+	equal(t, got, values[3:])
+	for _, err := range client.Read(ctx, "history", tidemill.ReadConfig{Partition: new(uint32(1))}) {
+		if err == nil || ctx.Err() != nil {
+			t.Fatalf("a missing partition gave %v", err)
+		}
+	}
+}
+
+func largeRequests(t *testing.T, client *tidemill.Client) {
+	ctx, _ := limited(t)
+	check(t, client.CreateTopic(ctx, "images", tidemill.TopicConfig{}))
+	var results []*tidemill.Result
+	for range 20 {
+		results = append(results, client.PublishAsync(ctx, "images", tidemill.Record{Value: make([]byte, 300<<10)}))
+	}
+	for i, result := range results {
+		if position, err := result.Wait(ctx); err != nil || position.Offset != int64(i) {
+			t.Errorf("record %d: %+v, %v", i, position, err)
+		}
 	}
 }

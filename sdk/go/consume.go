@@ -1,18 +1,26 @@
 package tidemill
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
+	"math"
+	"regexp"
+	"slices"
 	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-// A rebalance waits while the member keeps committing.
-const progressInterval = time.Second
+const (
+	defaultBatchSize   = 500
+	maxBatchSize       = 100_000
+	defaultBatchWait   = 100 * time.Millisecond
+	maxBatchWait       = time.Minute
+	defaultMaxAttempts = 5
+)
 
 // ConsumedRecord is a record of a topic. A nil key or value differs from an empty one.
+// A handler may keep it and change its bytes. Records that were stored together share their memory, so copy one that is kept for long.
 type ConsumedRecord struct {
 	Topic      string
 	Partition  uint32
@@ -35,12 +43,13 @@ type Action int
 
 // The results of [ConsumeConfig.OnError].
 const (
-	Retry Action = iota // Call the handler again, after a backoff.
+	Retry Action = iota // Call the handler again after a backoff, unless the record becomes a dead letter.
 	Skip                // Continue with the next record.
 	Stop                // Return the handler's error. The group receives the record again.
 )
 
-// Start is where a group begins in a partition for which it has committed no offset. The zero value is the earliest record.
+// Start is where a reader begins, or a group in a partition for which it has committed no offset.
+// The zero value is the earliest record.
 type Start struct{ at *pb.StartAt }
 
 // Latest starts at the end of each partition.
@@ -51,8 +60,8 @@ func Since(t time.Time) Start {
 	return Start{&pb.StartAt{At: &pb.StartAt_TimestampMs{TimestampMs: t.UnixMilli()}}}
 }
 
-// ConsumeConfig says what to consume. It needs a group, and either topics or a pattern.
-// The callbacks run on the handler's goroutine, and log a warning by default.
+// ConsumeConfig says what to consume, and how. It needs a group, and either topics or a pattern.
+// The callbacks log a warning by default. They overlap with each other and with the handler only if Concurrency is above 1.
 type ConsumeConfig struct {
 	Topics  []string
 	Pattern string // A regular expression for whole topic names, including topics that are created later.
@@ -61,119 +70,102 @@ type ConsumeConfig struct {
 	// WaitForCreation waits for a topic that does not exist, and logs that, instead of failing with UNKNOWN_TOPIC.
 	WaitForCreation bool
 
-	// OnError is called for each failure of the handler. The default action is Retry.
+	// OnError is called for each failure of the handler for one record. The default action is Retry.
 	OnError func(record ConsumedRecord, err error) Action
 	// OnGap is called for records that were deleted or lost before the group read them.
 	OnGap func(Gap)
 	// OnUnreadable is called about every 10 seconds for a partition that cannot be read. The consumer keeps trying.
 	OnUnreadable func(topic string, partition uint32, err error)
+
+	// Concurrency is how many partitions are handled at once, each in order, up to 10,000. The default is 1.
+	// It is ignored with brokers before 0.5.0.
+	Concurrency int
+	// BatchSize is the length of a full list for [Client.ConsumeBatches], up to 100,000. The default is 500.
+	BatchSize int
+	// BatchWait is how long a list waits to fill after its first record has arrived, up to 1 minute.
+	// The default is 100 ms, and a negative value means no wait.
+	BatchWait time.Duration
+	// DeadLetterTopic is an existing topic that gets a record after MaxAttempts failures, or after [Reject].
+	// The record is committed only after that. Without it, a record is retried for ever.
+	DeadLetterTopic string
+	// MaxAttempts is how often the handler is called before a record becomes a dead letter. The default is 5.
+	MaxAttempts int
+	// AtMostOnce commits each record or list before the handler is called, and retries nothing. It excludes DeadLetterTopic.
+	AtMostOnce bool
+	// Name identifies the member in the group's description. It is cut to 128 bytes. The default is Instance, or else HOST-PID.
+	Name string
+	// Instance is a stable name, such as a StatefulSet pod's, whose partitions wait for it while it restarts.
+	// A consumer fails with FENCED_MEMBER when another one takes its instance over.
+	Instance string
 }
 
-// Consume joins a group and calls the handler for one record at a time, in the order of each partition. It commits records
-// after the handler has returned nil for them, so delivery is at-least-once. A panic counts as a failure.
+// Consume joins a group and calls the handler for each record, in the order of its partition. It commits records after the
+// handler has returned nil for them, so delivery is at-least-once. A panic counts as a failure. While a record is retried, the
+// other partitions continue, except with brokers before 0.5.0.
 //
-// When ctx ends, Consume lets the running handler finish, commits and returns nil. The handler's context has the values of ctx
+// When ctx ends, Consume lets the running handlers finish, commits and returns nil. The handler's context has the values of ctx
 // and is cancelled only at the time limit of [Client.Shutdown]. Consume returns an error if a retry cannot cure it, or if the
 // last commit fails.
 func (c *Client) Consume(ctx context.Context, config ConsumeConfig, handler func(context.Context, ConsumedRecord) error) error {
-	if err := config.validate(); err != nil {
-		return err
-	}
-	return c.runHandlers(ctx, func(ctx context.Context) error {
-		streams := reopener{client: c, what: "consume as " + config.Group, waitForCreation: config.WaitForCreation}
-		for {
-			s := c.subscribe(ctx, config)
-			err := s.each(func(response *pb.ConsumeResponse) error {
-				err := s.consume(response, handler)
-				if err == nil {
-					streams.backoff = backoff{}
-				}
-				return err
-			})
-			if stop := (stopped{}); errors.As(err, &stop) {
-				return stop.error
-			}
-			if (lostPartition(err) || streams.awaits(err)) && ctx.Err() != nil {
-				return nil
-			}
-			if err == nil || !streams.canRetry(err) && !lostPartition(err) || ctx.Err() != nil {
-				return err
-			}
-			if !streams.pause(ctx, err) {
-				return nil
-			}
-		}
-	})
+	return c.consume(ctx, config, handlers{single: handler})
 }
 
-func (config ConsumeConfig) validate() error {
-	if config.Group == "" {
+// ConsumeBatches is like [Client.Consume], but passes a list of consecutive records of one partition, which is never empty.
+//
+// If the handler fails for a list of several records, it gets each of them again in a list of its own, so it should store a list
+// atomically or idempotently. Only such lists reach OnError, count as attempts and become dead letters.
+func (c *Client) ConsumeBatches(ctx context.Context, config ConsumeConfig, handler func(context.Context, []ConsumedRecord) error) error {
+	if handler == nil {
+		return invalid("invalid handler: it must not be nil")
+	}
+	return c.consume(ctx, config, handlers{list: handler})
+}
+
+func (c *Client) consume(ctx context.Context, config ConsumeConfig, h handlers) error {
+	if err := config.validate(h.list != nil); err != nil {
+		return err
+	}
+	return c.runHandlers(ctx, func(ctx context.Context) error { return unwrapStop(c.newConsumer(ctx, config, h).run(ctx)) })
+}
+
+func (config ConsumeConfig) validate(lists bool) error {
+	switch {
+	case config.Group == "":
 		return invalid("invalid Group: it must not be empty")
-	}
-	if (len(config.Topics) == 0) == (config.Pattern == "") {
+	case (len(config.Topics) == 0) == (config.Pattern == ""):
 		return invalid("set either Topics or Pattern")
+	case !lists && (config.BatchSize != 0 || config.BatchWait != 0):
+		return invalid("invalid BatchSize or BatchWait: only ConsumeBatches accepts them")
+	case config.BatchWait > maxBatchWait:
+		return invalid("invalid BatchWait %v: use up to %v, or a negative value for no wait", config.BatchWait, maxBatchWait)
+	case config.DeadLetterTopic == "" && config.MaxAttempts != 0:
+		return invalid("invalid MaxAttempts %d: it requires a DeadLetterTopic", config.MaxAttempts)
+	case config.DeadLetterTopic != "" && config.AtMostOnce:
+		return invalid("set either DeadLetterTopic or AtMostOnce, not both")
+	case config.DeadLetterTopic != "" && config.reads(config.DeadLetterTopic):
+		return invalid("invalid DeadLetterTopic %q: use a topic that the consumer does not read", config.DeadLetterTopic)
 	}
-	return nil
+	return cmp.Or(
+		checkCount("Concurrency", config.Concurrency, maxConcurrency),
+		checkCount("BatchSize", config.BatchSize, maxBatchSize),
+		checkCount("MaxAttempts", config.MaxAttempts, math.MaxInt32),
+	)
 }
 
-// consume handles and commits one response. If it is interrupted, it commits its progress.
-func (s *subscription) consume(response *pb.ConsumeResponse, handler func(context.Context, ConsumedRecord) error) error {
-	committed, due := 0, time.Now().Add(progressInterval)
-	commit := func(handled int) error {
-		err := s.commit(response.Token, response.Records[handled:])
-		committed, due = handled, time.Now().Add(progressInterval)
-		return err
+func (config ConsumeConfig) reads(topic string) bool {
+	if config.Pattern == "" {
+		return slices.Contains(config.Topics, topic)
 	}
-	for i, record := range response.Records {
-		err := s.handle(record, handler, func() error {
-			if i > committed && time.Now().After(due) {
-				return commit(i)
-			}
-			return nil
-		})
-		if err != nil && i > committed {
-			if failure := commit(i); failure != nil && errors.Is(err, errStopping) {
-				return failure
-			} else if failure != nil {
-				s.client.log.Warn("cannot commit the progress, so records may repeat", "group", s.config.Group, "error", failure)
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return commit(len(response.Records))
+	// The broker validates the pattern, and knows some syntax that Go does not.
+	pattern, err := regexp.Compile("^(?:" + config.Pattern + ")$")
+	return err == nil && pattern.MatchString(topic)
 }
 
-// commit commits a response, except for the unprocessed records at its end.
-func (s *subscription) commit(token []byte, unprocessed []*pb.ConsumedRecord) (err error) {
-	if len(token) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(s.detached, settleTimeout)
-	defer cancel()
-	c := s.client
-	var response *pb.CommitResponse
-	if len(unprocessed) == 0 {
-		response, err = retry(ctx, c, "commit", c.messages.Commit, &pb.CommitRequest{Token: token})
-	} else {
-		request := &pb.CommitProgressRequest{Token: token, Pending: firstOffsets(unprocessed)}
-		response, err = retry(ctx, c, "commit", c.messages.CommitProgress, request)
-	}
-	if refused := response.GetRefused(); len(refused) > 0 {
-		return fmt.Errorf("%w: %w", errPartitionMoves, itemError(refused[0].Error))
-	}
-	return err
-}
-
-// firstOffsets returns the first offset of each partition among the records.
-func firstOffsets(records []*pb.ConsumedRecord) (offsets []*pb.PartitionOffset) {
-	seen := map[destination]bool{}
-	for _, r := range records {
-		if partition := topicDestination(r.Topic, &r.Partition); !seen[partition] {
-			seen[partition] = true
-			offsets = append(offsets, &pb.PartitionOffset{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset})
-		}
-	}
-	return offsets
+func (config ConsumeConfig) withDefaults() ConsumeConfig {
+	config.Concurrency = max(config.Concurrency, 1)
+	config.BatchSize = cmp.Or(config.BatchSize, defaultBatchSize)
+	config.BatchWait = max(cmp.Or(config.BatchWait, defaultBatchWait), 0)
+	config.MaxAttempts = cmp.Or(config.MaxAttempts, defaultMaxAttempts)
+	config.Name = displayName(cmp.Or(config.Name, config.Instance))
+	return config
 }

@@ -1,13 +1,13 @@
 package tidemill
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -15,77 +15,49 @@ import (
 const (
 	// After this long without a request, InitPublisher tells the lane about added partitions.
 	publisherIdleLimit = time.Minute
-	// A last attempt with too little time would turn a record that is not written into one that is unknown.
-	minAttemptTimeout = 5 * time.Second
+	// After this long, a lane tries PublishBatch again on a broker that lacked it.
+	fallbackLifetime = time.Minute
+	maxInFlight      = 4
+	// A smaller request waits until none is in flight, so that more records share it.
+	minFurtherBytes = 256 << 10
+	// The Publisher that follows this sequence has a new id, which only the broker can choose.
+	lastSequence = 32_766
 )
 
-// outcome is what one response says about one entry.
-type outcome struct {
-	position Position
-	err      *pb.Error
-}
-
-// attempt sends a request once. It returns an outcome for each entry, and the next Publisher.
-type attempt func(context.Context) ([]outcome, *pb.Publisher, error)
-
-// deliver resolves every entry of the batch. It starts no attempt after the deadline.
-func (l *lane) deliver(batch []*entry, deadline time.Time) {
-	if len(batch) == 0 {
-		return
-	}
-	abandoned := l.client.abandoned
-	ctx, cancel := context.WithDeadline(abandoned, deadline)
-	defer cancel()
-	if err := l.initPublisher(ctx); err != nil {
-		for _, e := range batch {
-			l.fail(e, err)
+// deliver sends a request, and further ones behind it while all goes well. It returns when none is in flight.
+func (l *lane) deliver(first *request) {
+	if err := l.initPublisher(first.deadline); err != nil {
+		for i := range first.count() {
+			l.fail(first, i, err)
 		}
 		return
 	}
-	send := l.request(batch)
-	var failure *Error
-	for b := (backoff{}); abandoned.Err() == nil; {
-		failure = l.try(send, batch, min(max(time.Until(deadline), minAttemptTimeout), attemptTimeout))
-		if failure == nil || !failure.Retryable || !l.client.pause(ctx, &b, "write to "+l.to.name, failure) {
-			break
+	if !l.to.isQueue && !l.batching && time.Now().After(l.batchAgainAt) {
+		l.setBatching(true)
+	}
+	l.extensible, l.partitions = l.batching, l.publisher.GetPartitions()
+	l.send(first, l.publisher)
+	for len(l.flight) > 0 {
+		oldest := l.flight[0]
+		for !isClosed(oldest.attempt.ended) {
+			l.sendFurther()
+			select {
+			case <-oldest.attempt.ended:
+			case <-l.wake:
+			}
 		}
-	}
-	rest := slices.DeleteFunc(slices.Clone(batch), (*entry).finished)
-	inDoubt := slices.ContainsFunc(rest, func(e *entry) bool { return e.inDoubt })
-	if len(rest) > 1 && !inDoubt && failure != nil && status.Code(failure.cause) == codes.InvalidArgument {
-		l.deliver(rest[:len(rest)/2], deadline)
-		l.deliver(rest[len(rest)/2:], deadline)
-		return
-	}
-	for _, e := range rest {
-		l.fail(e, e.failure)
+		failure := l.complete(oldest)
+		l.flight = slices.Delete(l.flight, 0, 1)
+		l.conclude(oldest, failure)
 	}
 }
 
-// fail resolves an entry with the cause, or with the time limit of closing if that has passed.
-func (l *lane) fail(e *entry, cause error) {
-	c := l.client
-	if c.abandoned.Err() != nil {
-		detail := "the record was not confirmed"
-		if last := cmp.Or(e.failure, l.failure); last != nil {
-			detail = "the last error was: " + last.Error()
-		}
-		cause = c.limitError(detail)
-		c.mu.Lock()
-		if e.inDoubt {
-			c.cutShort.unknown++
-		} else {
-			c.cutShort.notWritten++
-		}
-		c.mu.Unlock()
-	}
-	c.fail(e, cause)
-}
-
-func (l *lane) initPublisher(ctx context.Context) error {
+func (l *lane) initPublisher(deadline time.Time) error {
 	if err := l.client.abandoned.Err(); err != nil || time.Now().Before(l.renewAt) {
 		return err
 	}
+	ctx, cancel := context.WithDeadline(l.client.abandoned, deadline)
+	defer cancel()
 	request := &pb.InitPublisherRequest{Topic: l.to.name, Previous: l.publisher}
 	if l.to.isQueue {
 		request.Topic, request.Queue = "", l.to.name
@@ -98,39 +70,89 @@ func (l *lane) initPublisher(ctx context.Context) error {
 	return err
 }
 
-// try makes one attempt, and resolves the entries that it wrote. It returns the failure of the whole call, or else
-// the retryable failure of an entry that asks for the longest delay.
-func (l *lane) try(send attempt, batch []*entry, timeout time.Duration) (failure *Error) {
-	ctx, cancel := context.WithTimeout(l.client.abandoned, timeout)
-	defer cancel()
-	outcomes, next, err := send(ctx)
-	l.renewAt = time.Time{}
-	if next != nil {
-		l.publisher, l.renewAt = next, time.Now().Add(publisherIdleLimit)
+// send makes the first attempt at a request. Unless a response supplies the next Publisher, InitPublisher has to.
+func (l *lane) send(r *request, publisher *pb.Publisher) {
+	r.publisher, l.publisher, l.renewAt = publisher, publisher, time.Time{}
+	l.start(r, len(l.flight) > 0)
+	l.flight = append(l.flight, r)
+}
+
+// sendFurther adds requests to those in flight, as far as the rules allow.
+func (l *lane) sendFurther() {
+	for l.extensible && len(l.flight) < maxInFlight && l.publisher != nil && l.publisher.Sequence < lastSequence {
+		if len(l.returned) > 0 || l.client.abandoned.Err() != nil || slices.ContainsFunc(l.flight, (*request).hasFailed) {
+			return
+		}
+		r := l.takeBatch(minFurtherBytes)
+		if r == nil {
+			return
+		}
+		publisher := proto.CloneOf(l.publisher)
+		publisher.Sequence, publisher.Partitions = publisher.Sequence+1, l.partitions
+		l.send(r, publisher)
 	}
-	if err == nil && len(outcomes) != len(batch) {
-		err = &Error{Code: "INTERNAL", Message: "the response does not have one result for each record"}
+}
+
+func (r *request) hasFailed() bool { return isClosed(r.attempt.ended) && r.attempt.confirmed == nil }
+
+// complete repeats the oldest request until no retry is left that can help, and returns the failure of its last attempt.
+func (l *lane) complete(r *request) (failure *Error) {
+	c := l.client
+	ctx, cancel := context.WithDeadline(c.abandoned, r.deadline)
+	defer cancel()
+	for b := (backoff{}); ; l.start(r, false) {
+		a := r.attempt
+		<-a.ended
+		l.extensible = l.extensible && a.confirmed != nil && a.next != nil
+		if a.batched && isUnimplemented(a.err) {
+			l.setBatching(false)
+			l.batchAgainAt = time.Now().Add(fallbackLifetime)
+		} else if failure = l.apply(r); failure == nil || !failure.Retryable {
+			return failure
+		} else if !a.afterPrevious && !c.pause(ctx, &b, "write to "+l.to.name, failure) {
+			return failure
+		}
+		if c.abandoned.Err() != nil {
+			return failure
+		}
+	}
+}
+
+// apply resolves the records that the last attempt wrote. It returns the failure of the whole call, or else the retryable
+// failure of a record that asks for the longest delay.
+func (l *lane) apply(r *request) (failure *Error) {
+	a := r.attempt
+	if a.confirmed != nil && r.indexes == nil && r.states == nil {
+		l.failure = nil
+		l.succeedAll(r.batch, a.confirmed)
+		return nil
+	}
+	replies, err := a.replies, a.err
+	if a.confirmed != nil {
+		if replies = expandRuns(a.confirmed, r.count()); replies == nil {
+			err = incompleteResponse()
+		}
 	}
 	if err != nil {
 		failure = l.client.convert(err)
 	}
 	if failure != nil && failure.transport && l.client.abandoned.Err() != nil {
-		// The attempt was cancelled in flight. The entries keep the earlier failure, which says why they were late.
-		for _, e := range batch {
-			e.inDoubt = true
+		// The attempt was cancelled in flight. The records keep the earlier failure, which says why they were late.
+		for i := range r.count() {
+			r.state(i).inDoubt = true
 		}
 		return failure
 	}
-	for i, e := range batch {
-		switch {
-		case e.finished():
+	for i := range r.count() {
+		switch state := r.state(i); {
+		case state.resolved:
 		case err != nil:
-			e.note(failure)
-		case outcomes[i].err == nil:
-			e.resolve(outcomes[i].position, nil)
+			state.note(failure)
+		case replies[i].err == nil:
+			l.succeed(r, i, replies[i].position)
 		default:
-			own := itemError(outcomes[i].err)
-			e.note(own)
+			own := itemError(replies[i].err)
+			state.note(own)
 			if own.Retryable && (failure == nil || own.RetryAfter > failure.RetryAfter) {
 				failure = own
 			}
@@ -143,42 +165,36 @@ func (l *lane) try(send attempt, batch []*entry, timeout time.Duration) (failure
 	return failure
 }
 
-func (e *entry) note(failure *Error) {
-	e.failure, e.inDoubt = failure, e.inDoubt || failure.leavesDoubt()
-}
-
-// request fixes the records and the Publisher, so that every attempt sends the same request.
-func (l *lane) request(batch []*entry) attempt {
-	if l.to.isQueue {
-		request := &pb.SendRequest{Queue: l.to.name, Publisher: l.publisher}
-		for _, e := range batch {
-			request.Messages = append(request.Messages, e.message)
-		}
-		return func(ctx context.Context) ([]outcome, *pb.Publisher, error) {
-			response, err := l.client.queues.Send(ctx, request)
-			outcomes := make([]outcome, len(response.GetResults()))
-			for i, r := range response.GetResults() {
-				outcomes[i] = outcome{Position{r.Partition, r.Offset, r.Id, r.Duplicate}, r.Error}
-			}
-			return outcomes, response.GetPublisher(), err
+// conclude fails or halves what remains of a request that has left the flight, and decides the fate of the later ones.
+func (l *lane) conclude(r *request, failure *Error) {
+	if next := r.attempt.next; next != nil && len(l.flight) == 0 {
+		l.publisher, l.renewAt = next, time.Now().Add(publisherIdleLimit)
+	} else if next != nil {
+		l.partitions = next.Partitions
+	}
+	rest, inDoubt := r.unresolved(), 0
+	for _, i := range rest {
+		if r.state(i).inDoubt {
+			inDoubt++
 		}
 	}
-	request := l.to.publishRequest(recordsOf(batch))
-	request.Publisher = l.publisher
-	return func(ctx context.Context) ([]outcome, *pb.Publisher, error) {
-		response, err := l.client.messages.Publish(ctx, request)
-		outcomes := make([]outcome, len(response.GetResults()))
-		for i, r := range response.GetResults() {
-			outcomes[i] = outcome{Position{Partition: r.Partition, Offset: r.Offset}, r.Error}
+	var again []*request
+	if len(rest) > 1 && inDoubt == 0 && failure != nil && status.Code(failure.cause) == codes.InvalidArgument {
+		again = append(again, r.subset(rest[:len(rest)/2]), r.subset(rest[len(rest)/2:]))
+	} else {
+		for _, i := range rest {
+			l.fail(r, i, r.state(i).failure)
 		}
-		return outcomes, response.GetPublisher(), err
 	}
-}
-
-func recordsOf(entries []*entry) []*pb.Record {
-	records := make([]*pb.Record, len(entries))
-	for i, e := range entries {
-		records[i] = e.record
+	// A record that is certainly not written has kept the broker from writing any later request. Those need new Publishers:
+	// with their old ones, they would be reported as written once a half of this request is.
+	if inDoubt < len(rest) {
+		for _, later := range l.flight {
+			<-later.attempt.ended
+		}
+		again, l.flight = append(again, l.flight...), nil
 	}
-	return records
+	if len(again) > 0 {
+		l.returned = append(again, l.returned...)
+	}
 }

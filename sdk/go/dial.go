@@ -24,8 +24,10 @@ const (
 	maxResponseBytes = 65 << 20
 	// gRPC's default of 32 KiB costs a system call for every few records.
 	socketBufferBytes = 256 << 10
-	maxTokenBytes     = 64 << 10
-	pingInterval      = 10 * time.Second
+	// The broker's window for a consumer. gRPC would start at 64 KiB, and send pings to find out how far to grow.
+	flowWindowBytes = 16 << 20
+	maxTokenBytes   = 64 << 10
+	pingInterval    = 10 * time.Second
 )
 
 func dial(config Config, rotation *rotation) (*grpc.ClientConn, error) {
@@ -60,6 +62,8 @@ func dial(config Config, rotation *rotation) (*grpc.ClientConn, error) {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
 		grpc.WithReadBufferSize(socketBufferBytes),
 		grpc.WithWriteBufferSize(socketBufferBytes),
+		grpc.WithStaticStreamWindowSize(flowWindowBytes),
+		grpc.WithStaticConnWindowSize(flowWindowBytes),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingInterval, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			// With its jitter, the delay stays below 5 seconds.

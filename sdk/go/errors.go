@@ -122,6 +122,14 @@ func invalid(format string, args ...any) *Error {
 	return &Error{Code: "INVALID_ARGUMENT", Message: fmt.Sprintf(format, args...)}
 }
 
+// checkCount validates a field for which 0 selects the default.
+func checkCount(field string, value, limit int) error {
+	if value < 0 || value > limit {
+		return invalid("invalid %s %d: use 1 to %d, or 0 for the default", field, value, limit)
+	}
+	return nil
+}
+
 // leavesDoubt reports whether a write that failed this way may have been stored.
 func (e *Error) leavesDoubt() bool {
 	return e.transport || hasCode(e, "OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL")
@@ -131,6 +139,9 @@ func hasCode(err error, wanted ...string) bool {
 	var e *Error
 	return errors.As(err, &e) && slices.Contains(wanted, e.Code)
 }
+
+// isUnimplemented reports whether the broker is too old for a method. Such a call has had no effect.
+func isUnimplemented(err error) bool { return status.Code(err) == codes.Unimplemented }
 
 func isRetryable(err error) bool {
 	var e *Error

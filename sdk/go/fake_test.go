@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,11 +27,19 @@ func respondWith(response any) func(grpc.ServerStream) error {
 
 var confirm = respondWith(&pb.PublishResponse{Results: []*pb.PublishResult{{}}, Publisher: &pb.Publisher{}})
 
-// serve returns the address, and a function that stops the server. Methods that the script lacks get an empty response.
+// The methods that brokers before 0.5.0 lack.
+var newMethods = []string{
+	pb.Messages_PublishBatch_FullMethodName, pb.Messages_ConsumeStream_FullMethodName, pb.Messages_PublishDeadLetter_FullMethodName,
+}
+
+// serve returns the address, and a function that stops the server.
+// Methods that the script lacks get an empty response, except that the new ones are unknown.
 func (s script) serve(t *testing.T, address string, options ...grpc.ServerOption) (string, func()) {
 	server := grpc.NewServer(append(options, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		if method, _ := grpc.MethodFromServerStream(stream); s[method] != nil {
 			return s[method](stream)
+		} else if slices.Contains(newMethods, method) {
+			return status.Error(codes.Unimplemented, "")
 		}
 		return stream.SendMsg(&pb.CommitResponse{})
 	}))...)
@@ -70,4 +80,54 @@ func open(t *testing.T, config Config) (*Client, logLines) {
 func untilCancelled(stream grpc.ServerStream) error {
 	<-stream.Context().Done()
 	return context.Cause(stream.Context())
+}
+
+// connect serves the script, and returns a client for it and its warnings.
+func (s script) connect(t *testing.T, config Config) (*Client, logLines) {
+	config.Server, _ = s.serve(t, "127.0.0.1:0", grpc.MaxRecvMsgSize(2*maxRecordBytes))
+	return open(t, config)
+}
+
+// next receives a value. Its limit only turns a hang into a failure.
+func next[T any](t *testing.T, values <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-values:
+	case <-time.After(time.Minute):
+		t.Fatalf("no %T has arrived", value)
+	}
+	return value
+}
+
+func expectEqual[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// call is a unary call that waits for the test to respond.
+type call[Request any] struct {
+	request *Request
+	respond chan any // Takes the response, or an error.
+}
+
+// calls passes each call of a method to the test.
+type calls[Request any] chan call[Request]
+
+func (c calls[Request]) serve(stream grpc.ServerStream) error {
+	own := call[Request]{new(Request), make(chan any, 1)}
+	if err := stream.RecvMsg(own.request); err != nil {
+		return err
+	}
+	c <- own
+	select {
+	case response := <-own.respond:
+		if err, failed := response.(error); failed {
+			return err
+		}
+		return stream.SendMsg(response)
+	case <-stream.Context().Done():
+		return stream.Context().Err()
+	}
 }

@@ -1,19 +1,17 @@
 package tidemill
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sort"
 	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-const (
-	maxRequestBytes   = 4 << 20
-	maxRequestRecords = 10_000
-	// An idle lane is kept for longer than any broker works on a request, because its Publisher fences one that was given up.
-	laneLifetime = 10 * time.Minute
-)
+// An idle lane is kept for longer than any broker works on a request, because its Publisher fences one that was given up.
+const laneLifetime = 10 * time.Minute
 
 // destination is a topic, a named partition or a queue.
 type destination struct {
@@ -33,104 +31,207 @@ func topicDestination(topic string, partition *uint32) destination {
 // whole returns the topic or queue.
 func (d destination) whole() destination { return destination{name: d.name, isQueue: d.isQueue} }
 
-func (d destination) publishRequest(records []*pb.Record) *pb.PublishRequest {
-	request := &pb.PublishRequest{Topic: d.name, Records: records}
-	if d.named {
-		request.Partition = &d.partition
+func (d destination) namedPartition() *uint32 {
+	if !d.named {
+		return nil
 	}
-	return request
+	return new(d.partition)
 }
 
-// lane delivers the entries of one destination in order, with one request in flight.
+// lane delivers the records of one destination in order.
 type lane struct {
 	client  *Client
 	to      destination
-	entries []*entry      // Those in flight, and then those that wait. Guarded by the client's mutex.
-	wake    chan struct{} // Signals that entries is no longer empty.
+	created time.Time
+	wake    signal // A batch has begun, or has become large enough to be sent behind others.
 
-	publisher *pb.Publisher
-	renewAt   time.Time // From then on, the next request needs InitPublisher.
-	failure   error     // Of the last attempt, if that failed.
+	// The client's mutex guards these.
+	batches  []*batch // Those with a record that has no outcome yet.
+	sealed   int      // This many first batches have become requests.
+	batching bool     // It uses PublishBatch. Only the lane's goroutine changes it.
+
+	// Only the lane's goroutine uses these.
+	flight       []*request    // Oldest first.
+	returned     []*request    // To be sent with new Publishers, before any other batch.
+	extensible   bool          // Further requests may join the flight.
+	publisher    *pb.Publisher // For the next request until renewAt, and otherwise the previous one for InitPublisher.
+	renewAt      time.Time
+	partitions   uint32 // For a request that joins the flight.
+	batchAgainAt time.Time
+	failure      error // Of the last attempt, if that failed.
 }
 
-// enqueue waits for room and adds the entry to its lane.
-func (c *Client) enqueue(ctx context.Context, to destination, e *entry) error {
-	if err := c.room.acquire(ctx, to, e.size); err != nil {
-		return err
+// enqueue waits for room and copies the item into its lane.
+func (c *Client) enqueue(ctx context.Context, to destination, it *item, async bool) (*Result, error) {
+	if err := c.room.acquire(ctx, to, it.size); err != nil {
+		return nil, err
 	}
-	e.accepted = time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if abandoned := c.abandoned.Err() != nil; abandoned || c.closed {
-		c.room.release(to, e.size)
+		c.room.release(to, it.size)
 		if abandoned {
-			return c.limitError("the record was not accepted")
+			return nil, c.limitError("the record was not accepted")
 		}
-		return ErrClosed
+		return nil, ErrClosed
 	}
+	return c.laneTo(to).add(it, async), nil
+}
+
+// laneTo returns the destination's lane, and starts it if there is none. It needs the client's mutex.
+func (c *Client) laneTo(to destination) *lane {
 	l := c.lanes[to]
 	if l == nil {
-		l = &lane{client: c, to: to, wake: make(chan struct{}, 1)}
+		l = &lane{client: c, to: to, created: time.Now(), wake: newSignal(), batching: !to.isQueue}
 		c.lanes[to] = l
 		go l.run()
 	}
-	l.entries = append(l.entries, e)
-	select {
-	case l.wake <- struct{}{}:
-	default:
+	return l
+}
+
+// add accepts an item that has its room. It needs the client's mutex.
+func (l *lane) add(it *item, async bool) *Result {
+	maxRecords := maxRequestRecords
+	if l.batching {
+		maxRecords = maxBatchRecords
+	}
+	l.batches = addItem(l.batches, l.sealed, maxRecords, it, entry{accepted: time.Since(l.created), async: async})
+	b := l.batches[len(l.batches)-1]
+	if before := b.size - it.size; before == 0 || before < minFurtherBytes && b.size >= minFurtherBytes {
+		l.wake.raise()
+	}
+	return b.lastResult()
+}
+
+func (l *lane) setBatching(batching bool) {
+	l.client.mu.Lock()
+	defer l.client.mu.Unlock()
+	l.batching = batching
+}
+
+func (l *lane) run() {
+	for {
+		if r := l.take(); r != nil {
+			l.deliver(r)
+			continue
+		}
+		select {
+		case <-l.wake:
+			continue
+		case <-time.After(laneLifetime):
+		case <-l.client.disconnected:
+		}
+		if l.retire() {
+			return
+		}
+	}
+}
+
+// retire removes the lane unless a record has arrived.
+func (l *lane) retire() bool {
+	l.client.mu.Lock()
+	defer l.client.mu.Unlock()
+	if len(l.batches) == 0 {
+		delete(l.client.lanes, l.to)
+	}
+	return len(l.batches) == 0
+}
+
+// take returns the next request, or nil.
+func (l *lane) take() *request {
+	for len(l.returned) > 0 {
+		r := l.returned[0]
+		l.returned = slices.Delete(l.returned, 0, 1)
+		if time.Now().Before(r.deadline) {
+			return r
+		}
+		l.expire(r, r.count())
+	}
+	return l.takeBatch(0)
+}
+
+// takeBatch turns the next batch into a request, without the records that have waited for too long.
+// It returns nil if there is no batch of at least minBytes.
+func (l *lane) takeBatch(minBytes int64) *request {
+	timeout := l.client.deliveryTimeout
+	for b := l.seal(minBytes); b != nil; b = l.seal(minBytes) {
+		now := time.Now()
+		r := &request{batch: b, encoded: b.encoded, deadline: now.Add(timeout)}
+		expired := sort.Search(len(b.entries), func(i int) bool { return now.Sub(l.created)-b.entries[i].accepted <= timeout })
+		if expired == 0 {
+			return r
+		}
+		if l.expire(r, expired); expired < r.count() {
+			return r.subset(r.unresolved())
+		}
 	}
 	return nil
 }
 
-func (l *lane) run() {
-	c := l.client
-	for entries := l.await(); len(entries) > 0; entries = l.await() {
-		count, size := requestPrefix(entries)
-		batch := slices.DeleteFunc(slices.Clone(entries[:count]), func(e *entry) bool {
-			expired := time.Since(e.accepted) > c.deliveryTimeout
-			if expired {
-				l.fail(e, &Error{Code: "NOT_WRITTEN", Message: "the delivery timeout passed behind earlier records", Retryable: true})
-			}
-			return expired
-		})
-		l.deliver(batch, time.Now().Add(c.deliveryTimeout))
-		c.mu.Lock()
-		l.entries = slices.Delete(l.entries, 0, count)
-		c.mu.Unlock()
-		c.room.release(l.to, size)
+func (l *lane) seal(minBytes int64) *batch {
+	l.client.mu.Lock()
+	defer l.client.mu.Unlock()
+	if l.sealed == len(l.batches) || l.batches[l.sealed].size < minBytes {
+		return nil
+	}
+	l.sealed++
+	return l.batches[l.sealed-1]
+}
+
+// expire fails the first records of a request.
+func (l *lane) expire(r *request, count int) {
+	for i := range count {
+		l.fail(r, i, &Error{Code: "NOT_WRITTEN", Message: "the delivery timeout passed behind earlier records", Retryable: true})
 	}
 }
 
-// await returns the waiting entries. If none arrive, it removes the lane and returns none.
-func (l *lane) await() []*entry {
-	c := l.client
-	for retire := false; ; {
-		c.mu.Lock()
-		entries := l.entries
-		if len(entries) == 0 && retire {
-			delete(c.lanes, l.to)
-		}
-		c.mu.Unlock()
-		if len(entries) > 0 || retire {
-			return entries
-		}
-		select {
-		case <-l.wake:
-		case <-time.After(laneLifetime):
-			retire = true
-		case <-c.disconnected:
-			retire = true
-		}
-	}
+func (l *lane) succeedAll(b *batch, response *pb.PublishBatchResponse) {
+	l.client.counters.published.Add(uint64(len(b.entries)))
+	b.outcomes.confirm(response, len(b.entries))
+	l.countResolved(b, len(b.entries))
 }
 
-// requestPrefix returns how many entries fit into one request, which is at least one, and their size.
-func requestPrefix(entries []*entry) (count int, size int64) {
-	for _, e := range entries {
-		if count == maxRequestRecords || count > 0 && size+e.size > maxRequestBytes {
-			break
+func (l *lane) succeed(r *request, i int, position Position) {
+	l.client.counters.published.Add(1)
+	l.resolve(r, i, position, nil)
+}
+
+// fail resolves a record with the cause, or with the time limit of closing if that has passed.
+func (l *lane) fail(r *request, i int, cause error) {
+	c, state := l.client, r.state(i)
+	if c.abandoned.Err() != nil {
+		detail := "the record was not confirmed"
+		if last := cmp.Or(state.failure, l.failure); last != nil {
+			detail = "the last error was: " + last.Error()
 		}
-		count, size = count+1, size+e.size
+		cause = c.limitError(detail)
+		c.mu.Lock()
+		if state.inDoubt {
+			c.cutShort.unknown++
+		} else {
+			c.cutShort.notWritten++
+		}
+		c.mu.Unlock()
 	}
-	return count, size
+	c.counters.publishFailures.Add(1)
+	l.resolve(r, i, Position{}, c.failedWrite(cause, state.inDoubt, r.batch.entries[r.index(i)].async))
+}
+
+func (l *lane) resolve(r *request, i int, position Position, err error) {
+	r.state(i).resolved = true
+	r.batch.outcomes.set(r.index(i), position, err)
+	l.countResolved(r.batch, 1)
+}
+
+// countResolved removes a batch, and frees its room, once all its records have their outcomes.
+func (l *lane) countResolved(b *batch, count int) {
+	if b.resolved += count; b.resolved < len(b.entries) {
+		return
+	}
+	c := l.client
+	c.mu.Lock()
+	l.batches = slices.DeleteFunc(l.batches, func(other *batch) bool { return other == b })
+	l.sealed--
+	c.mu.Unlock()
+	c.room.release(l.to, b.size)
 }

@@ -1,7 +1,6 @@
 package tidemill
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -12,8 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
-
-	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
 func must[T any](value T, err error) T {
@@ -98,40 +95,9 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 	}
 }
 
-func TestARequestHasAtLeastOneRecordAndKeepsItsLimits(t *testing.T) {
-	for size, want := range map[int64]int{maxRecordBytes: 1, 1 << 20: 4, 1: maxRequestRecords} {
-		entries := make([]*entry, 2*maxRequestRecords)
-		for i := range entries {
-			entries[i] = &entry{size: size}
-		}
-		if count, total := requestPrefix(entries); count != want || total != int64(want)*size {
-			t.Errorf("records of %d bytes: %d in a request of %d bytes", size, count, total)
-		}
-	}
-}
-
 func TestProgressNamesTheFirstUnprocessedOffsetOfEachPartition(t *testing.T) {
-	got := firstOffsets([]*pb.ConsumedRecord{{Topic: "a", Offset: 3}, {Topic: "b", Offset: 7}, {Topic: "a", Offset: 4}})
+	got := firstOffsets([]ConsumedRecord{{Topic: "a", Offset: 3}, {Topic: "b", Offset: 7}, {Topic: "a", Offset: 4}})
 	if len(got) != 2 || got[0].Offset != 3 || got[1].Offset != 7 {
 		t.Errorf("got %v", got)
-	}
-}
-
-func TestDoubtOutlastsALaterRefusal(t *testing.T) {
-	l := &lane{client: &Client{abandoned: context.Background()}}
-	batch := []*entry{{Result: Result{done: make(chan struct{})}}, {Result: Result{done: make(chan struct{})}}}
-	for _, code := range []string{"OUTCOME_UNKNOWN", "NOT_WRITTEN"} {
-		failure := l.try(func(context.Context) ([]outcome, *pb.Publisher, error) {
-			return []outcome{{err: &pb.Error{Code: code, Retryable: true}}, {err: &pb.Error{Code: "NOT_WRITTEN"}}}, nil, nil
-		}, batch, time.Minute)
-		if failure.Code != code {
-			t.Errorf("the attempt failed with %v", failure)
-		}
-	}
-	for i, want := range []error{ErrOutcomeUnknown, ErrNotWritten} {
-		l.client.fail(batch[i], batch[i].failure)
-		if _, err := batch[i].Wait(t.Context()); !errors.Is(err, want) {
-			t.Errorf("record %d: %v", i, err)
-		}
 	}
 }

@@ -1,22 +1,13 @@
 package tidemill
 
 import (
-	"bytes"
 	"slices"
 	"time"
-	"unicode/utf8"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-const (
-	traceparentHeader = "traceparent"
-	// What a record and a header occupy in memory besides their bytes. They also keep a request within the broker's header limit.
-	recordOverheadBytes = 256
-	headerOverheadBytes = 64
-	// The broker's limit for a request.
-	maxRecordBytes = 16 << 20
-)
+const traceparentHeader = "traceparent"
 
 // Header is a named value of a record or message.
 type Header struct {
@@ -62,62 +53,16 @@ type Message struct {
 	Traceparent string         // Stored as the header "traceparent", unless Headers has one.
 }
 
-// encode returns a copy that the caller's later changes cannot alter, and its size.
-func (r Record) encode() (*pb.Record, int64, error) {
-	headers, size, err := encodeHeaders(r.Headers, r.Traceparent, len(r.Key)+len(r.Value))
-	if err != nil {
-		return nil, 0, err
-	}
-	record := &pb.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Headers: headers}
-	if !r.Timestamp.IsZero() {
-		record.TimestampMs = r.Timestamp.UnixMilli()
-	}
-	return record, size, nil
-}
-
-func (m Message) encode() (*pb.OutgoingMessage, int64, error) {
-	headers, size, err := encodeHeaders(m.Headers, m.Traceparent, len(m.Key)+len(m.Body)+len(m.DedupID))
-	switch {
-	case err != nil:
-		return nil, 0, err
-	case m.TTL < 0 || m.Delay != nil && *m.Delay < 0:
-		return nil, 0, invalid("invalid Delay or TTL: they must not be negative")
-	case !utf8.ValidString(m.DedupID):
-		return nil, 0, invalid("invalid DedupID: it must be UTF-8")
-	}
-	message := &pb.OutgoingMessage{
-		Key: bytes.Clone(m.Key), Body: bytes.Clone(m.Body), Headers: headers,
-		TtlMs: milliseconds(m.TTL), Priority: m.Priority, DedupId: m.DedupID,
-	}
-	if m.Delay != nil {
-		message.DelayMs = new(milliseconds(*m.Delay))
-	}
-	return message, size, nil
-}
-
 // milliseconds rounds up, because 0 often selects a default.
 func milliseconds(d time.Duration) uint64 {
 	return (uint64(max(d, 0)) + uint64(time.Millisecond) - 1) / uint64(time.Millisecond)
 }
 
-// encodeHeaders also returns the size of the whole record, whose other fields have payloadBytes.
-func encodeHeaders(headers Headers, traceparent string, payloadBytes int) ([]*pb.Header, int64, error) {
-	if traceparent != "" && headers.Get(traceparentHeader) == nil {
-		headers = append(slices.Clip(headers), Header{traceparentHeader, []byte(traceparent)})
-	}
-	var encoded []*pb.Header
-	size := int64(payloadBytes) + recordOverheadBytes
+func encodeHeaders(headers Headers) (encoded []*pb.Header) {
 	for _, header := range headers {
-		if !utf8.ValidString(header.Key) {
-			return nil, 0, invalid("invalid header key %.64q: it must be UTF-8", header.Key)
-		}
-		size += int64(len(header.Key)+len(header.Value)) + headerOverheadBytes
-		encoded = append(encoded, &pb.Header{Key: header.Key, Value: bytes.Clone(header.Value)})
+		encoded = append(encoded, &pb.Header{Key: header.Key, Value: header.Value})
 	}
-	if size > maxRecordBytes {
-		return nil, 0, &Error{Code: "MESSAGE_TOO_LARGE", Message: "the record is larger than the limit of 16 MiB for a request"}
-	}
-	return encoded, size, nil
+	return encoded
 }
 
 func decodeHeaders(encoded []*pb.Header) (headers Headers) {

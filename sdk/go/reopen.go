@@ -8,7 +8,7 @@ import (
 
 const creationLogInterval = 10 * time.Second
 
-// reopener spaces out the streams of a consumer, worker or transformation.
+// reopener spaces out the streams of a consumer, reader, worker or transformation.
 type reopener struct {
 	client          *Client
 	what            string
@@ -26,16 +26,28 @@ func (r *reopener) canRetry(err error) bool { return isRetryable(err) || r.await
 
 // pause waits until the stream that ended with err may be opened again. It returns false if ctx ends first.
 func (r *reopener) pause(ctx context.Context, err error) bool {
-	switch {
-	case errors.Is(err, &Error{Code: "NOT_READY", Subcode: "CONNECTION_RENEWED"}):
+	if isRenewal(err) {
 		return ctx.Err() == nil
-	case r.awaits(err):
-		if now := time.Now(); now.After(r.logAt) {
-			r.client.log.WarnContext(ctx, "waiting for a topic or queue to be created: "+r.what, "error", err)
-			r.logAt = now.Add(creationLogInterval)
-		}
-		return sleep(ctx, r.backoff.next(err))
-	default:
+	}
+	if !r.wait(ctx, err) {
+		return false
+	}
+	r.client.counters.reconnects.Add(1)
+	return true
+}
+
+// wait logs err and waits for the next backoff. It returns false if ctx ends first.
+func (r *reopener) wait(ctx context.Context, err error) bool {
+	if !r.awaits(err) {
 		return r.client.pause(ctx, &r.backoff, r.what, err)
 	}
+	if now := time.Now(); now.After(r.logAt) {
+		r.client.log.WarnContext(ctx, "waiting for a topic or queue to be created: "+r.what, "error", err)
+		r.logAt = now.Add(creationLogInterval)
+	}
+	return sleep(ctx, r.backoff.next(err))
+}
+
+func isRenewal(err error) bool {
+	return errors.Is(err, &Error{Code: "NOT_READY", Subcode: "CONNECTION_RENEWED"})
 }

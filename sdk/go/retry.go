@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime/debug"
 	"time"
 
 	"google.golang.org/grpc"
@@ -78,15 +77,4 @@ func retry[Request, Response any](
 			return response, fmt.Errorf("%w: %w", ctx.Err(), failure)
 		}
 	}
-}
-
-// protect calls a user's handler, and turns its panic into an error.
-func (c *Client) protect(handler func() error) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			c.log.Error("a handler panicked", "panic", value, "stack", string(debug.Stack()))
-			err = fmt.Errorf("panic: %v", value)
-		}
-	}()
-	return handler()
 }

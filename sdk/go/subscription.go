@@ -3,65 +3,56 @@ package tidemill
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-const (
-	// How long one call of a handler can hold up a rebalance.
-	revokeTimeout = 5 * time.Minute
-	// The broker's window of 4 MiB limits the memory, and holds at most this many responses. With room for all of them,
-	// the reader sees a revocation however long the handler takes.
-	maxQueuedResponses = 1 << 16
-)
+// The broker's window of 4 MiB limits the memory, and holds at most this many responses. With room for all of them,
+// the reader sees a revocation however long the handler takes.
+const maxQueuedResponses = 1 << 16
 
 var (
 	errStopping       = errors.New("the consumer is stopping")
 	errPartitionMoves = errors.New("a partition moves to another member")
 )
 
-// stopped carries the handler's error for which OnError returned Stop. It does not unwrap, so that the error is never retried.
-type stopped struct{ error }
-
 func lostPartition(err error) bool {
 	return errors.Is(err, errPartitionMoves) || hasCode(err, "FENCED_MEMBER", "UNKNOWN_MEMBER")
 }
 
-// subscription is one Consume stream, which is read while the handler runs.
+// subscription is one Consume stream, which is read while the handler runs. Transformations use it, and so do the consumers of
+// brokers before 0.5.0.
 type subscription struct {
-	client      *Client
-	config      ConsumeConfig
+	*consumer
 	caller      context.Context
-	detached    context.Context // Has the caller's values, and ends only at the time limit of closing.
 	active      context.Context // Ends when the caller stops or the stream breaks. Its cause tells which.
 	close       func()
 	responses   chan *pb.ConsumeResponse
 	revocations atomic.Int32 // Responses with a revocation that are received and not yet committed.
+	changed     signal       // A revocation has arrived, or a partition may have been resumed.
 }
 
 // subscribe opens a stream. The caller must call each, which closes it.
-func (c *Client) subscribe(ctx context.Context, config ConsumeConfig) *subscription {
-	s := &subscription{
-		client: c, config: config, detached: c.detach(ctx),
-		responses: make(chan *pb.ConsumeResponse, maxQueuedResponses),
-	}
+func (c *consumer) subscribe(ctx context.Context) *subscription {
+	s := &subscription{consumer: c, responses: make(chan *pb.ConsumeResponse, maxQueuedResponses), changed: newSignal()}
 	active, interrupt := context.WithCancelCause(s.detached)
 	unlink := context.AfterFunc(ctx, func() { interrupt(errStopping) })
 	// The stream outlives ctx, because only a member can commit.
 	streamCtx, leave := context.WithCancel(s.detached)
 	s.active, s.caller, s.close = active, ctx, func() { unlink(); leave() }
-	go func() { interrupt(c.convert(s.read(streamCtx))) }()
+	go func() { interrupt(c.streamError(s.read(streamCtx))) }()
 	return s
 }
 
 func (s *subscription) read(ctx context.Context) error {
-	stream, err := s.client.messages.Consume(ctx, &pb.ConsumeRequest{
-		Topics: s.config.Topics, Pattern: s.config.Pattern, Group: s.config.Group, StartAt: s.config.Start.at,
-		ReportRevocations: true, ReportFailures: true, RevokeTimeoutMs: uint32(revokeTimeout.Milliseconds()), AllowRenewal: true,
-	})
+	request := s.request()
+	request.ReportRevocations = true
+	if s.config.AtMostOnce {
+		request.MaxRecords = 1
+	}
+	stream, err := s.client.messages.Consume(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -72,6 +63,7 @@ func (s *subscription) read(ctx context.Context) error {
 		}
 		if len(response.Revoked) > 0 {
 			s.revocations.Add(1)
+			s.changed.raise()
 		}
 		select {
 		case s.responses <- response:
@@ -101,7 +93,7 @@ func (s *subscription) each(process func(*pb.ConsumeResponse) error) (err error)
 			err = s.interruption()
 		case response := <-s.responses:
 			if err = s.interruption(); err == nil {
-				s.report(response)
+				s.notifier.response(response)
 				err = process(response)
 			}
 			if len(response.Revoked) > 0 {
@@ -112,62 +104,44 @@ func (s *subscription) each(process func(*pb.ConsumeResponse) error) (err error)
 	if errors.Is(err, errStopping) {
 		return nil
 	}
+	// The commit of an instance that was replaced is refused, which alone would look like a rebalance.
+	if replaced := (stopped{}); lostPartition(err) && errors.As(context.Cause(s.active), &replaced) {
+		return replaced
+	}
 	return err
 }
 
-func (s *subscription) report(response *pb.ConsumeResponse) {
-	log := s.client.log
-	for _, topic := range response.RecreatedTopics {
-		log.Warn("the topic was deleted and created again, so its offsets start over", "topic", topic)
+// attempt tries once to process a list, and returns how many records it has processed. After a failure, it waits for the backoff.
+func (s *subscription) attempt(list []ConsumedRecord, history *failureHistory) (int, error) {
+	given := list
+	if s.config.DeadLetterTopic != "" {
+		given = deepCopy(list)
 	}
-	for _, g := range response.Gaps {
-		gap := Gap{g.Topic, g.Partition, g.Gap.GetFrom(), g.Gap.GetTo(), strings.TrimPrefix(g.Gap.GetKind().String(), "KIND_")}
-		if s.config.OnGap != nil {
-			s.config.OnGap(gap)
-		} else {
-			log.Warn("records no longer exist", "topic", gap.Topic, "partition", gap.Partition, "from", gap.From, "to", gap.To, "reason", gap.Reason)
+	next, err := s.call(given, history)
+	if next == stepDeadLetter {
+		next, err = s.publishDeadLetter(list[0], &history.record)
+	}
+	switch next {
+	case stepAdvance:
+		return len(list), nil
+	case stepStop:
+		return 0, stopped{err}
+	case stepAbandon:
+		return 0, errStopping
+	case stepRetry:
+		if sleep(s.active, history.record.backoff.next(err)) && s.revocations.Load() > 0 {
+			return 0, errPartitionMoves
 		}
 	}
-	for _, f := range response.Failures {
-		if s.config.OnUnreadable != nil {
-			s.config.OnUnreadable(f.Topic, f.Partition, itemError(f.Error))
-		} else {
-			log.Warn("cannot read a partition", "topic", f.Topic, "partition", f.Partition, "error", itemError(f.Error))
-		}
-	}
+	return 0, nil
 }
 
-// handle calls the handler until it succeeds or the record is skipped, and calls prepare before each attempt.
-func (s *subscription) handle(r *pb.ConsumedRecord, handler func(context.Context, ConsumedRecord) error, prepare func() error) error {
-	record := ConsumedRecord{r.Topic, r.Partition, r.Offset, r.Key, r.Value, decodeHeaders(r.Headers), time.UnixMilli(r.TimestampMs)}
-	for b := (backoff{}); ; {
-		if err := prepare(); err != nil {
-			return err
-		}
-		if err := s.interruption(); err != nil {
-			return err
-		}
-		err := s.client.protect(func() error { return handler(s.detached, record) })
-		if s.detached.Err() != nil {
-			return errStopping // A handler that returns after it was cancelled may not have done its work.
-		}
-		if err == nil {
-			return nil
-		}
-		action := Retry
-		if s.config.OnError != nil {
-			action = s.config.OnError(record, err)
-		} else {
-			s.client.log.Warn("retrying: the handler failed", "topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "error", err)
-		}
-		switch action {
-		case Skip:
-			return nil
-		case Stop:
-			return stopped{err}
-		}
-		if sleep(s.active, b.next(err)) && s.revocations.Load() > 0 {
-			return errPartitionMoves
-		}
+func consumedRecords(response *pb.ConsumeResponse) []ConsumedRecord {
+	records := make([]ConsumedRecord, len(response.Records))
+	for i, r := range response.Records {
+		records[i] = ConsumedRecord{r.Topic, r.Partition, r.Offset, r.Key, r.Value, decodeHeaders(r.Headers), time.UnixMilli(r.TimestampMs)}
 	}
+	return records
 }
+
+func (r *ConsumedRecord) partition() topicPartition { return topicPartition{r.Topic, r.Partition} }

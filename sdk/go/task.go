@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,34 +11,17 @@ import (
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
+// On a queue without a backoff, a message that always fails would return at once and keep the others waiting.
 const (
-	// The broker keeps this much of a handler's error.
-	maxErrorBytes = 1024
-	// On a queue without a backoff, a message that always fails would return at once and keep the others waiting.
 	minFallbackDelay = 100 * time.Millisecond
 	maxFallbackDelay = 30 * time.Second
 )
-
-// RetryAfter wraps the error of a worker's handler, so that the message is delivered again after this delay.
-func RetryAfter(err error, delay time.Duration) error { return &verdict{cause: err, delay: delay} }
-
-// Reject wraps the error of a worker's handler, so that the message becomes a dead letter at once.
-// A queue without a dead-letter topic drops it.
-func Reject(err error) error { return &verdict{cause: err, reject: true} }
-
-type verdict struct {
-	cause  error
-	reject bool
-	delay  time.Duration
-}
-
-func (v *verdict) Error() string { return fmt.Sprint(v.cause) }
-func (v *verdict) Unwrap() error { return v.cause }
 
 // task takes one leased message from its arrival to its settlement.
 type task struct {
 	*worker
 	message      *pb.QueueMessage
+	slot         *slot // Its place in the line for a handler, or nil.
 	done         chan struct{}
 	acknowledged bool // Valid once done is closed.
 }
@@ -54,7 +36,10 @@ func (t *task) run(stopping context.Context, previous *task, leaseMs uint32) {
 	var failure error
 	if m := t.message; started {
 		delivery := Delivery{m.Id, m.Key, m.Body, decodeHeaders(m.Headers), m.Deliveries, m.Priority, time.UnixMilli(m.SentMs), m.DeadLetter}
-		failure = t.client.protect(func() error { return t.handler(leased, delivery) })
+		failure = t.client.invoke(1, func() error { return t.handler(leased, delivery) })
+	}
+	if t.slot != nil {
+		t.handlers.leave(t.slot)
 	}
 	// A handler that returns after it was cancelled may not have done its work.
 	if leased.Err() == nil {
@@ -72,7 +57,7 @@ func (t *task) run(stopping context.Context, previous *task, leaseMs uint32) {
 	}
 }
 
-// awaitTurn waits for the previous message of the key, and reports whether this one may start.
+// awaitTurn waits for the previous message of the key and for a free handler, and reports whether this one may start.
 func (t *task) awaitTurn(stopping, leased context.Context, previous *task) bool {
 	if previous != nil {
 		select {
@@ -81,9 +66,17 @@ func (t *task) awaitTurn(stopping, leased context.Context, previous *task) bool 
 			if !previous.acknowledged && t.message.Offset > previous.message.Offset {
 				return false
 			}
+			t.slot = t.handlers.join()
 		case <-stopping.Done():
+			return false
 		case <-leased.Done():
+			return false
 		}
+	}
+	select {
+	case <-t.slot.granted:
+	case <-stopping.Done():
+	case <-leased.Done():
 	}
 	return stopping.Err() == nil && leased.Err() == nil
 }
@@ -108,18 +101,18 @@ func (t *task) extend(ctx context.Context, lose context.CancelCauseFunc, renewed
 func (t *task) settle(ctx context.Context, started bool, failure error) error {
 	c, queue, receipts := t.client, t.config.Queue, []string{t.message.Receipt}
 	if started && failure == nil {
-		return useReceipt(ctx, c, "acknowledge", c.queues.Acknowledge, &pb.AcknowledgeRequest{Queue: queue, Receipts: receipts})
+		return useReceipt(ctx, c, "acknowledge", t.acknowledgements.add, t.message.Receipt)
 	}
-	release := &pb.ReleaseRequest{Queue: queue, Receipts: receipts, NotStarted: !started}
+	release := &pb.ReleaseRequest{Queue: queue, Receipts: receipts, NotStarted: !started, WorkerName: t.config.Name}
 	if failure != nil {
 		t.warn("the handler failed", failure)
 		release.FallbackDelayMs = milliseconds(fallbackDelay(t.message.Deliveries))
-		text := failure.Error()
-		release.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "?")
+		release.Error = errorText(failure)
 	}
 	if v := (*verdict)(nil); errors.As(failure, &v) {
 		if v.reject {
-			return useReceipt(ctx, c, "reject", c.queues.Reject, &pb.RejectRequest{Queue: queue, Receipts: receipts, Error: release.Error})
+			reject := &pb.RejectRequest{Queue: queue, Receipts: receipts, Error: release.Error, WorkerName: t.config.Name}
+			return useReceipt(ctx, c, "reject", c.queues.Reject, reject)
 		}
 		release.DelayMs = new(milliseconds(v.delay))
 	}

@@ -18,14 +18,18 @@ type Output struct {
 // Transform reads, transforms and writes exactly once: it commits the outputs and the group's offsets in one transaction.
 // The function may be called again for a record whose transaction did not commit, so it should have no other effects.
 // Its failures are treated as in [Client.Consume]. An output without a traceparent gets that of its input.
-// WaitForCreation also applies to the topics of the outputs.
+// WaitForCreation also applies to the topics of the outputs. Concurrency, batches, dead letters and AtMostOnce are invalid here,
+// and [Client.Pause] has no effect.
 //
 // Each running instance needs its own transactionalID, and should keep it across restarts. Transform fails with
 // PRODUCER_FENCED when another instance takes the ID over. When ctx ends, it completes a commit that has begun and returns nil.
 func (c *Client) Transform(
 	ctx context.Context, transactionalID string, config ConsumeConfig, transform func(context.Context, ConsumedRecord) ([]Output, error),
 ) error {
-	if err := config.validate(); err != nil {
+	if config.Concurrency != 0 || config.DeadLetterTopic != "" || config.MaxAttempts != 0 || config.AtMostOnce {
+		return invalid("invalid Concurrency, DeadLetterTopic, MaxAttempts or AtMostOnce: Transform does not accept them")
+	}
+	if err := config.validate(false); err != nil {
 		return err
 	}
 	return c.runHandlers(ctx, func(ctx context.Context) error {
@@ -33,8 +37,9 @@ func (c *Client) Transform(
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(settleTimeout, cancel) })()
 		t := &transformer{client: c, stub: pb.NewTransactionsClient(c.conn), finishing: finishing, transform: transform}
+		t.consumer = c.newConsumer(ctx, config, handlers{single: t.collect})
 		t.streams = reopener{client: c, what: "transform as " + transactionalID, waitForCreation: config.WaitForCreation}
-		return t.run(ctx, transactionalID, config)
+		return unwrapStop(t.run(ctx, transactionalID))
 	})
 }
 
@@ -46,9 +51,11 @@ type transformer struct {
 	transaction *pb.Transaction
 	open        bool // The transaction may have records or offsets.
 	streams     reopener
+	consumer    *consumer
+	outputs     map[destination][]*batch // Of the current response.
 }
 
-func (t *transformer) run(ctx context.Context, id string, config ConsumeConfig) error {
+func (t *transformer) run(ctx context.Context, id string) error {
 	for {
 		if t.transaction == nil {
 			next, err := retry(ctx, t.client, "initialize "+id, t.stub.InitTransactions, &pb.InitTransactionsRequest{TransactionalId: id})
@@ -59,11 +66,8 @@ func (t *transformer) run(ctx context.Context, id string, config ConsumeConfig) 
 			}
 			t.transaction = next.Transaction
 		}
-		s := t.client.subscribe(ctx, config)
+		s := t.consumer.subscribe(ctx)
 		err := s.each(func(response *pb.ConsumeResponse) error { return t.process(s, response) })
-		if stop := (stopped{}); errors.As(err, &stop) {
-			return stop.error
-		}
 		if err == nil || hasCode(err, "PRODUCER_FENCED") {
 			return err
 		}
@@ -96,60 +100,70 @@ func (t *transformer) process(s *subscription, response *pb.ConsumeResponse) err
 	if len(response.Records)+len(response.Gaps) == 0 {
 		return nil
 	}
-	outputs := map[destination][]*entry{}
-	for _, record := range response.Records {
-		collect := func(ctx context.Context, input ConsumedRecord) error { return t.collect(ctx, input, outputs) }
-		if err := s.handle(record, collect, func() error { return nil }); err != nil {
+	t.outputs = map[destination][]*batch{}
+	var history failureHistory
+	for records := consumedRecords(response); len(records) > 0; {
+		if err := s.interruption(); err != nil {
 			return err
 		}
+		processed, err := s.attempt(records[:1], &history)
+		if err != nil {
+			return err
+		}
+		records = records[processed:]
 	}
 	t.open = true
-	for to, entries := range outputs {
-		if err := t.publish(to, entries); err != nil {
-			return err
+	written := 0
+	for to, batches := range t.outputs {
+		for _, b := range batches {
+			if err := t.publish(to, b); err != nil {
+				return err
+			}
+			written += len(b.entries)
 		}
 	}
 	request := &pb.CommitTransactionRequest{Transaction: t.transaction, Token: response.Token}
 	next, err := retry(t.finishing, t.client, "commit", t.stub.CommitTransaction, request)
 	if err == nil {
 		t.transaction, t.open, t.streams.backoff = next.Transaction, false, backoff{}
+		t.client.counters.published.Add(uint64(written))
 	}
 	return err
 }
 
 // collect adds all outputs of one input, or none.
-func (t *transformer) collect(ctx context.Context, input ConsumedRecord, outputs map[destination][]*entry) error {
+func (t *transformer) collect(ctx context.Context, input ConsumedRecord) error {
 	results, err := t.transform(ctx, input)
 	if err != nil {
 		return err
 	}
-	entries := make([]entry, len(results))
+	items := make([]item, len(results))
 	for i, output := range results {
 		output.Traceparent = t.client.trace(ctx, cmp.Or(output.Traceparent, input.Headers.Traceparent()))
-		if entries[i].record, entries[i].size, err = output.encode(); err != nil {
+		if items[i], err = output.item(); err != nil {
 			return err
 		}
 	}
 	for i, output := range results {
 		to := topicDestination(output.Topic, output.Partition)
-		outputs[to] = append(outputs[to], &entries[i])
+		t.outputs[to] = addItem(t.outputs[to], 0, maxRequestRecords, &items[i], entry{})
 	}
 	return nil
 }
 
 // publish never retries, because a repeated request aborts the transaction.
-func (t *transformer) publish(to destination, entries []*entry) error {
-	for len(entries) > 0 {
-		count, _ := requestPrefix(entries)
-		request := to.publishRequest(recordsOf(entries[:count]))
-		request.Transaction = t.transaction
-		ctx, cancel := context.WithTimeout(t.finishing, attemptTimeout)
-		response, err := t.client.messages.Publish(ctx, request)
-		cancel()
-		if err != nil {
-			return t.client.convert(err)
-		}
-		t.transaction, entries = response.Transaction, entries[count:]
+func (t *transformer) publish(to destination, b *batch) error {
+	request, err := to.publishRequest(b.encoded)
+	if err != nil {
+		return err
 	}
+	request.Transaction = t.transaction
+	ctx, cancel := context.WithTimeout(t.finishing, attemptTimeout)
+	defer cancel()
+	response, err := t.client.messages.Publish(ctx, request)
+	if err != nil {
+		return t.client.convert(err)
+	}
+	t.transaction = response.Transaction
 	return nil
 }

@@ -1,6 +1,7 @@
 package tidemill
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 const (
 	maxConcurrency = 10_000
+	maxPrefetch    = 10_000
 	maxLease       = 12 * time.Hour
 	// How long a stopping worker waits for messages that are on their way, so that it can return them.
 	drainTimeout = 500 * time.Millisecond
@@ -22,6 +24,11 @@ type WorkConfig struct {
 	Lease       time.Duration // How long a message stays leased after its worker dies, up to 12 hours. The default is the queue's.
 	// WaitForCreation waits for a queue that does not exist, and logs that, instead of failing with UNKNOWN_QUEUE.
 	WaitForCreation bool
+	// Prefetch is how many more messages the worker holds, up to 10,000, so that a free handler need not wait for the broker.
+	// They are leased like the others. The default is 0.
+	Prefetch int
+	// Name identifies the worker in the queue's description. It is cut to 128 bytes. The default is HOST-PID.
+	Name string
 }
 
 // Delivery is a message that a worker has leased.
@@ -44,15 +51,17 @@ type Delivery struct {
 // [Client.Shutdown]. When ctx ends, Work returns the unstarted messages, waits for the running handlers and returns nil.
 // It returns an error if a retry cannot cure it.
 func (c *Client) Work(ctx context.Context, config WorkConfig, handler func(context.Context, Delivery) error) error {
-	if config.Concurrency < 0 || config.Concurrency > maxConcurrency {
-		return invalid("invalid Concurrency %d: use 1 to %d", config.Concurrency, maxConcurrency)
+	if err := cmp.Or(checkCount("Concurrency", config.Concurrency, maxConcurrency), checkCount("Prefetch", config.Prefetch, maxPrefetch)); err != nil {
+		return err
 	}
 	if config.Lease < 0 || config.Lease > maxLease {
 		return invalid("invalid Lease %v: use up to %v", config.Lease, maxLease)
 	}
+	config.Name, config.Concurrency = displayName(config.Name), max(config.Concurrency, 1)
 	w := &worker{
-		client: c, config: config, handler: handler,
-		free: make(chan struct{}, max(config.Concurrency, 1)), lastOfKey: map[string]*task{},
+		client: c, config: config, handler: handler, handlers: slots{free: config.Concurrency},
+		acknowledgements: acknowledgements{client: c, queue: config.Queue, detached: c.detach(ctx)},
+		free:             make(chan struct{}, config.Concurrency+config.Prefetch), lastOfKey: map[string]*task{},
 	}
 	w.addFree(cap(w.free))
 	return c.runHandlers(ctx, w.run)
@@ -63,8 +72,11 @@ type worker struct {
 	config  WorkConfig
 	handler func(context.Context, Delivery) error
 	fifo    bool
-	free    chan struct{} // One for each handler that has neither a message nor credit.
+	free    chan struct{} // One for each further message that the worker may hold, and has granted no credit for.
 	tasks   sync.WaitGroup
+
+	handlers         slots
+	acknowledgements acknowledgements
 
 	mu        sync.Mutex
 	lastOfKey map[string]*task
@@ -139,7 +151,7 @@ func (w *worker) receive(ctx context.Context, b *backoff) error {
 		// A failed Send ends the stream, and Recv returns the reason.
 		_ = stream.Send(request)
 	}
-	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue, AllowRenewal: true}
+	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue, AllowRenewal: true, WorkerName: w.config.Name}
 	if w.config.Lease > 0 {
 		first.LeaseMs = new(uint32(milliseconds(w.config.Lease)))
 	}
@@ -188,6 +200,9 @@ func (w *worker) start(ctx context.Context, response *pb.ReceiveResponse) {
 			w.lastOfKey[key] = t
 		} else {
 			previous = nil
+		}
+		if previous == nil {
+			t.slot = w.handlers.join()
 		}
 		w.tasks.Go(func() {
 			defer w.finish(t, key)

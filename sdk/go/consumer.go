@@ -1,0 +1,201 @@
+package tidemill
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+// How long one call of a handler can hold up a rebalance.
+const revokeTimeout = 5 * time.Minute
+
+// stopped carries an error that ends a consumer, such as the handler's after Stop. It does not unwrap, so it is never retried.
+type stopped struct{ error }
+
+func unwrapStop(err error) error {
+	if stop := (stopped{}); errors.As(err, &stop) {
+		return stop.error
+	}
+	return err
+}
+
+// handlers has one of the two kinds of handler.
+type handlers struct {
+	single func(context.Context, ConsumedRecord) error
+	list   func(context.Context, []ConsumedRecord) error
+}
+
+// consumer has the rules for calling a handler. A dispatcher applies them to ConsumeStream, and a subscription to Consume.
+type consumer struct {
+	handlers
+	notifier
+	client   *Client
+	config   ConsumeConfig   // With its defaults.
+	detached context.Context // Has the caller's values, and ends only at the time limit of closing.
+	streams  reopener
+
+	warnOfConcurrency, warnOfPause sync.Once
+}
+
+func (c *Client) newConsumer(ctx context.Context, config ConsumeConfig, h handlers) *consumer {
+	return &consumer{
+		handlers: h, notifier: notifier{c.log, config.OnGap, config.OnUnreadable},
+		client: c, config: config.withDefaults(), detached: c.detach(ctx),
+		streams: reopener{client: c, what: "consume as " + config.Group, waitForCreation: config.WaitForCreation},
+	}
+}
+
+func (c *consumer) run(ctx context.Context) error {
+	if err := c.checkDeadLetterTopic(ctx); err != nil || ctx.Err() != nil {
+		return err
+	}
+	for {
+		err := c.dispatch(ctx)
+		if !errors.Is(err, errOlderBroker) {
+			return err
+		} else if ctx.Err() != nil {
+			return nil
+		}
+		err = c.consumeFromOlderBroker(ctx)
+		if (lostPartition(err) || c.streams.awaits(err)) && ctx.Err() != nil {
+			return nil
+		}
+		if err == nil || !c.canReopen(err) || ctx.Err() != nil {
+			return err
+		}
+		if !c.streams.pause(ctx, err) {
+			return nil
+		}
+	}
+}
+
+func (c *consumer) canReopen(err error) bool { return c.streams.canRetry(err) || lostPartition(err) }
+
+func (c *consumer) request() *pb.ConsumeRequest {
+	return &pb.ConsumeRequest{
+		Topics: c.config.Topics, Pattern: c.config.Pattern, Group: c.config.Group, StartAt: c.config.Start.at,
+		Instance: c.config.Instance, MemberName: c.config.Name,
+		ReportFailures: true, RevokeTimeoutMs: uint32(revokeTimeout.Milliseconds()), AllowRenewal: true,
+	}
+}
+
+// streamError converts the end of a stream. An instance that was replaced must stop, or the two would replace each other for ever.
+func (c *consumer) streamError(err error) error {
+	failure := c.client.convert(err)
+	if c.config.Instance != "" && failure.Code == "FENCED_MEMBER" {
+		return stopped{failure}
+	}
+	return failure
+}
+
+// step is what follows a call of the handler.
+type step int
+
+const (
+	stepAdvance    step = iota // The records are processed.
+	stepSplit                  // Pass them again, one at a time.
+	stepRetry                  // Try the record again after a backoff.
+	stepDeadLetter             // Publish its dead letter.
+	stepStop                   // Stop the consumer with the error.
+	stepAbandon                // The time limit of closing has passed.
+)
+
+// failureHistory is what a consumer remembers about the failures in one partition. It names records by their offsets, so that it
+// stays valid when they are dropped and delivered again.
+type failureHistory struct {
+	singlyUntil int64 // The records before this offset were in a list that failed.
+	record      failedRecord
+}
+
+type failedRecord struct {
+	offset   int64
+	attempts int   // Calls of the handler.
+	failures int   // Of the handler and of the dead letter.
+	givenUp  error // The handler's last error, once the record is due to become a dead letter.
+	backoff  backoff
+}
+
+// listLimit returns the longest list that may start at an offset.
+func (c *consumer) listLimit(offset int64, history *failureHistory) int {
+	if c.list == nil || offset < history.singlyUntil {
+		return 1
+	}
+	return c.config.BatchSize
+}
+
+// call passes records to the handler. It returns the next step, and the handler's error.
+func (c *consumer) call(records []ConsumedRecord, history *failureHistory) (step, error) {
+	if failed := &history.record; failed.givenUp != nil {
+		if failed.offset == records[0].Offset {
+			return stepDeadLetter, nil
+		}
+		c.warnOfGoneRecord(records[0], failed.offset)
+		*failed = failedRecord{}
+	}
+	err := c.client.invoke(len(records), func() error {
+		if c.list == nil {
+			return c.single(c.detached, records[0])
+		}
+		return c.list(c.detached, slices.Clone(records)) // The handler may keep or reorder its list.
+	})
+	if c.detached.Err() != nil {
+		return stepAbandon, nil // A handler that returns after it was cancelled may not have done its work.
+	}
+	if err == nil {
+		*history = failureHistory{singlyUntil: history.singlyUntil}
+		return stepAdvance, nil
+	}
+	return c.decide(records, history, err), err
+}
+
+// decide chooses the step after a failure of the handler.
+func (c *consumer) decide(records []ConsumedRecord, history *failureHistory, err error) step {
+	first, failed := records[0], &history.record
+	if !c.config.AtMostOnce {
+		history.singlyUntil = max(history.singlyUntil, records[len(records)-1].Offset+1)
+		if len(records) > 1 {
+			c.warn("retrying each record: the handler failed for a list", first, "records", len(records), "error", err)
+			return stepSplit
+		}
+	}
+	action := Retry
+	if c.config.OnError != nil {
+		action = c.config.OnError(first, err)
+	}
+	if failed.offset != first.Offset {
+		*failed = failedRecord{offset: first.Offset}
+	}
+	failed.attempts++
+	failed.failures++
+	next, text := stepRetry, "retrying: the handler failed"
+	switch {
+	case action == Stop:
+		next = stepStop
+	case action == Skip || c.config.AtMostOnce:
+		next, text, *failed = stepAdvance, "the handler failed, and is not retried", failedRecord{}
+	case c.config.DeadLetterTopic != "" && (isRejection(err) || failed.attempts >= c.config.MaxAttempts):
+		failed.givenUp = err
+		return stepDeadLetter
+	}
+	if c.config.OnError == nil {
+		c.warn(text, first, "error", err)
+	}
+	return next
+}
+
+func isRejection(err error) bool {
+	var v *verdict
+	return errors.As(err, &v) && v.reject
+}
+
+func (c *consumer) warn(text string, r ConsumedRecord, more ...any) {
+	c.log.Warn(text, append([]any{"topic", r.Topic, "partition", r.Partition, "offset", r.Offset}, more...)...)
+}
+
+func (c *consumer) warnOfUncommitted(err error) {
+	c.log.Warn("cannot commit the progress, so records may repeat", "group", c.config.Group, "error", err)
+}

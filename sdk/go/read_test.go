@@ -1,0 +1,96 @@
+package tidemill
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+// collect returns the offsets of all records, and the last item's error.
+func collect(records iter.Seq2[ConsumedRecord, error]) (offsets []int64, last error) {
+	for record, err := range records {
+		if last = err; err == nil {
+			offsets = append(offsets, record.Offset)
+		}
+	}
+	return offsets, last
+}
+
+func TestAReaderResumesWithItsOffsetsAndEnds(t *testing.T) {
+	s := script{}
+	streams := serveStreams(t, s)
+	client, _ := s.connect(t, Config{})
+	result := make(chan []any)
+	go func() {
+		offsets, err := collect(client.Read(t.Context(), "t", ReadConfig{Partition: new(uint32(2)), Offset: new(int64(5)), UntilEnd: true}))
+		result <- []any{offsets, err}
+	}()
+	for _, step := range []struct {
+		from, to int64
+		ends     int
+		end      error
+	}{{5, 7, 0, broken}, {7, 9, 1, io.EOF}} {
+		stream := next(t, streams)
+		start := stream.start
+		expectEqual(t, "the start", []any{start.Consume.Offsets[0].Offset, start.Partitions, start.UntilEnd, len(start.Ends)},
+			[]any{step.from, []uint32{2}, true, step.ends})
+		stream.responses <- &pb.ConsumeStreamResponse{
+			Assigned:   []*pb.PartitionAssignment{{Id: 1, Topic: "t", Partition: 2, Offset: step.from, End: new(int64(9))}},
+			Deliveries: []*pb.PartitionDelivery{delivery(1, 0, step.from, step.to)},
+		}
+		stream.expectProgress(1, step.to)
+		stream.responses <- step.end
+	}
+	expectEqual(t, "offsets and error", next(t, result), []any{[]int64{5, 6, 7, 8}, nil})
+}
+
+func TestAReaderEndsWithTheErrorOfItsContextOrClient(t *testing.T) {
+	for _, want := range []error{context.Canceled, ErrClosed} {
+		client, _ := script{pb.Messages_ConsumeStream_FullMethodName: respondWith(&pb.ConsumeStreamResponse{
+			Assigned: []*pb.PartitionAssignment{{Id: 1}}, Deliveries: []*pb.PartitionDelivery{delivery(1, 0, 0, 3)},
+		})}.connect(t, Config{})
+		ctx, cancel := context.WithCancel(t.Context())
+		var got []error
+		for _, err := range client.Read(ctx, "t", ReadConfig{}) {
+			if got = append(got, err); want == ErrClosed {
+				expectEqual(t, "closing", client.Close(), nil)
+			} else {
+				cancel()
+			}
+		}
+		cancel()
+		expectEqual(t, "items", got, []error{nil, want})
+	}
+}
+
+func TestAReaderOfAnOlderBrokerDropsOtherPartitionsAndHasNoEnd(t *testing.T) {
+	var streams atomic.Int32
+	client, _ := script{pb.Messages_Consume_FullMethodName: func(stream grpc.ServerStream) error {
+		var request pb.ConsumeRequest
+		if err := stream.RecvMsg(&request); err != nil {
+			return err
+		}
+		if streams.Add(1) == 1 {
+			return errors.Join(stream.SendMsg(&pb.ConsumeResponse{Records: []*pb.ConsumedRecord{{Offset: 3}, {Partition: 1, Offset: 8}}}), broken)
+		}
+		resumed := offsets{}
+		for _, position := range request.Offsets {
+			resumed[position.Partition] = position.Offset
+		}
+		expectEqual(t, "the offsets of the second stream", resumed, offsets{0: 4, 1: 9})
+		return denied
+	}}.connect(t, Config{})
+	got, err := collect(client.Read(t.Context(), "t", ReadConfig{Partition: new(uint32(1))}))
+	expectEqual(t, "offsets and refusal", []any{got, hasCode(err, "PERMISSION_DENIED")}, []any{[]int64{8}, true})
+	if _, err := collect(client.Read(t.Context(), "t", ReadConfig{UntilEnd: true})); !hasCode(err, "UNSUPPORTED") || !strings.Contains(err.Error(), "0.5.0") {
+		t.Errorf("UntilEnd gave %v", err)
+	}
+}
