@@ -2,45 +2,158 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"log"
 	"sync/atomic"
 	"time"
 
 	tidemill "tidemill.dev/sdk/go"
 )
 
-var (
-	errRequested = errors.New("the handler failed as requested")
-	failures     atomic.Int64
-)
+var failures atomic.Int64
 
-// finish writes the handler's last event and returns its result.
-func finish(args *arguments, value, place fields) error {
-	if args.FailValue != nil && value["value"] == *args.FailValue && (args.FailTimes == nil || failures.Add(1) <= int64(*args.FailTimes)) {
-		emit("failed", value, place)
-		return errRequested
+// failIfAsked writes the event of a value that is to fail, and returns the handler's error.
+func failIfAsked(args *arguments, value, place fields) error {
+	if args.FailValue == nil || value["value"] != *args.FailValue || args.FailTimes != nil && failures.Add(1) > int64(*args.FailTimes) {
+		return nil
 	}
-	emit("handled", value, place)
-	return nil
+	emit("failed", value, place)
+	err := errors.New("the handler failed as requested")
+	if args.FailText != nil {
+		err = errors.New(*args.FailText)
+	}
+	if args.Reject {
+		return tidemill.Reject(err)
+	}
+	return err
 }
 
-func consume(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.ConsumeConfig{Topics: args.Topics, Pattern: args.Pattern, Group: args.Group, WaitForCreation: args.WaitForCreation}
-	config.OnGap = func(gap tidemill.Gap) { emit("gap", fields{"topic": gap.Topic, "partition": gap.Partition}) }
+func placeFields(r tidemill.ConsumedRecord) fields {
+	return fields{"topic": r.Topic, "partition": r.Partition, "offset": r.Offset}
+}
+
+func emitGap(gap tidemill.Gap) { emit("gap", fields{"topic": gap.Topic, "partition": gap.Partition}) }
+
+func consumeConfig(args *arguments) tidemill.ConsumeConfig {
+	config := tidemill.ConsumeConfig{
+		Topics: args.Topics, Pattern: args.Pattern, Group: args.Group, WaitForCreation: args.WaitForCreation, OnGap: emitGap,
+		Concurrency: args.Concurrency, BatchSize: args.BatchSize, DeadLetterTopic: args.DeadLetterTopic, MaxAttempts: args.MaxAttempts,
+		AtMostOnce: args.AtMostOnce, Name: args.Name, Instance: args.Instance,
+	}
+	if args.BatchWaitMs != nil {
+		if config.BatchWait = milliseconds(*args.BatchWaitMs); config.BatchWait == 0 {
+			config.BatchWait = -1
+		}
+	}
 	if args.Skip {
 		config.OnError = func(tidemill.ConsumedRecord, error) tidemill.Action { return tidemill.Skip }
 	}
-	return client.Consume(ctx, config, func(_ context.Context, r tidemill.ConsumedRecord) error {
+	return config
+}
+
+func consume(ctx context.Context, client *tidemill.Client, args *arguments) error {
+	if len(args.Paused) > 0 && len(args.Topics) > 0 {
+		client.Pause(args.Group, args.Topics[0], args.Paused...)
+	}
+	if args.Commands {
+		go func() {
+			if err := eachLine(ctx, func(line string) error { return runCommand(client, args.Group, line) }); err != nil {
+				log.Fatal(err)
+			}
+		}()
+	}
+	var running atomic.Int64
+	handle := func(_ context.Context, records []tidemill.ConsumedRecord) error {
+		count := running.Add(1)
+		defer running.Add(-1)
+		if args.ReportStarts {
+			emit("started", placeFields(records[0]), fields{"running": count})
+		}
 		time.Sleep(milliseconds(args.HandlerMs))
-		return finish(args, valueFields(r.Key, r.Value, r.Headers), fields{"topic": r.Topic, "partition": r.Partition, "offset": r.Offset})
+		for _, r := range records {
+			if err := failIfAsked(args, valueFields(r.Key, r.Value, r.Headers), placeFields(r)); err != nil {
+				return err
+			}
+		}
+		if args.BatchSize != 0 {
+			emit("batch", placeFields(records[0]), fields{"count": len(records)})
+		}
+		for _, r := range records {
+			emit("handled", valueFields(r.Key, r.Value, r.Headers), placeFields(r))
+		}
+		return nil
+	}
+	if args.BatchSize != 0 {
+		return client.ConsumeBatches(ctx, consumeConfig(args), handle)
+	}
+	return client.Consume(ctx, consumeConfig(args), func(ctx context.Context, r tidemill.ConsumedRecord) error {
+		return handle(ctx, []tidemill.ConsumedRecord{r})
 	})
 }
 
-func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.WorkConfig{
-		Queue: args.Queue, Concurrency: args.Concurrency, Lease: milliseconds(args.LeaseMs), WaitForCreation: args.WaitForCreation,
+func runCommand(client *tidemill.Client, group, line string) error {
+	var input struct {
+		Command, Topic string
+		Partitions     []uint32
 	}
-	return client.Work(ctx, config, func(ctx context.Context, d tidemill.Delivery) error {
+	if err := json.Unmarshal([]byte(line), &input); err != nil {
+		return err
+	}
+	switch input.Command {
+	case "pause":
+		client.Pause(group, input.Topic, input.Partitions...)
+		emit("paused")
+	case "resume":
+		client.Resume(group, input.Topic, input.Partitions...)
+		emit("resumed")
+	default:
+		return fmt.Errorf("invalid command %q: use pause or resume", input.Command)
+	}
+	return nil
+}
+
+func read(ctx context.Context, client *tidemill.Client, args *arguments) error {
+	config := tidemill.ReadConfig{Partition: args.Partition, Offset: args.Offset, UntilEnd: args.UntilEnd, OnGap: emitGap}
+	if args.Latest {
+		config.Start = tidemill.Latest()
+	} else if args.SinceMs != nil {
+		config.Start = tidemill.Since(time.UnixMilli(*args.SinceMs))
+	}
+	count := 0
+	for r, err := range client.Read(ctx, args.Topic, config) {
+		if err != nil && ctx.Err() != nil {
+			break
+		} else if err != nil {
+			return err
+		}
+		headers := [][2]any{}
+		for _, header := range r.Headers {
+			pair := [2]any{header.Key, nil}
+			if header.Value != nil {
+				pair[1] = string(header.Value)
+			}
+			headers = append(headers, pair)
+		}
+		emit("record", placeFields(r), valueFields(r.Key, r.Value, r.Headers), fields{"timestamp_ms": r.Timestamp.UnixMilli(), "headers": headers})
+		if count++; count == args.Limit {
+			break
+		}
+	}
+	emit("end")
+	return nil
+}
+
+func workConfig(args *arguments) tidemill.WorkConfig {
+	return tidemill.WorkConfig{
+		Queue: args.Queue, Concurrency: args.Concurrency, Lease: milliseconds(args.LeaseMs), WaitForCreation: args.WaitForCreation,
+		Prefetch: args.Prefetch, Name: args.Name,
+	}
+}
+
+func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
+	return client.Work(ctx, workConfig(args), func(ctx context.Context, d tidemill.Delivery) error {
 		value, place := valueFields(d.Key, d.Body, d.Headers), fields{"id": d.ID, "deliveries": d.Deliveries}
 		emit("started", value, place)
 		select {
@@ -49,11 +162,11 @@ func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
 			emit("cancelled", value, place)
 			return context.Cause(ctx)
 		}
-		err := finish(args, value, place)
-		if err != nil && args.Reject {
-			return tidemill.Reject(err)
+		if err := failIfAsked(args, value, place); err != nil {
+			return err
 		}
-		return err
+		emit("handled", value, place)
+		return nil
 	})
 }
 

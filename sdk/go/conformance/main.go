@@ -37,13 +37,29 @@ type arguments struct {
 	FloodQueue                 string  `json:"flood_queue"`
 	WaitForCreation            bool    `json:"wait_for_creation"`
 	KeepExisting               bool    `json:"keep_existing"`
+
+	Name, Instance, Phase   string
+	Prefetch, Limit, Warmup int
+	Commands, Latest        bool
+	Paused                  []uint32
+	Offset                  *int64
+	BatchSize               int     `json:"batch_size"`
+	BatchWaitMs             *int64  `json:"batch_wait_ms"`
+	DeadLetterTopic         string  `json:"dead_letter_topic"`
+	MaxAttempts             int     `json:"max_attempts"`
+	AtMostOnce              bool    `json:"at_most_once"`
+	ReportStarts            bool    `json:"report_starts"`
+	ReportCounters          bool    `json:"report_counters"`
+	FailText                *string `json:"fail_text"`
+	SinceMs                 *int64  `json:"since_ms"`
+	UntilEnd                bool    `json:"until_end"`
 }
 
 type fields map[string]any
 
 var roles = map[string]func(context.Context, *tidemill.Client, *arguments) error{
 	"publish": publish, "consume": consume, "work": work, "transform": transform,
-	"create": create, "errors": convertErrors, "bench": bench,
+	"create": create, "errors": convertErrors, "read": read, "bench": bench, "bench_work": benchWork,
 }
 
 func main() {
@@ -67,6 +83,12 @@ func main() {
 		emit("error", errorFields(err))
 		log.Fatal(err)
 	}
+	if n := client.Counters(); args.ReportCounters {
+		emit("counters", fields{
+			"published": n.Published, "publish_failures": n.PublishFailures, "handled": n.Handled,
+			"handler_failures": n.HandlerFailures, "dead_letters": n.DeadLetters, "reconnects": n.Reconnects,
+		})
+	}
 }
 
 // closeClient leaves out the failures of single records, which have their own events.
@@ -87,7 +109,8 @@ func closeClient(client *tidemill.Client, args *arguments) error {
 
 func create(ctx context.Context, client *tidemill.Client, args *arguments) (err error) {
 	if args.Queue != "" {
-		err = client.CreateQueue(ctx, args.Queue, tidemill.QueueConfig{Settings: args.Settings, KeepExisting: args.KeepExisting})
+		config := tidemill.QueueConfig{Partitions: args.Partitions, Settings: args.Settings, KeepExisting: args.KeepExisting}
+		err = client.CreateQueue(ctx, args.Queue, config)
 	} else {
 		config := tidemill.TopicConfig{Partitions: args.Partitions, Settings: args.Settings, KeepExisting: args.KeepExisting}
 		err = client.CreateTopic(ctx, args.Topic, config)

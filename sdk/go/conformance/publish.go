@@ -7,9 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"strconv"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/status"
 
@@ -108,29 +106,6 @@ func convertErrors(ctx context.Context, client *tidemill.Client, _ *arguments) e
 	return eachLine(ctx, func(name string) error {
 		_, err := pb.NewMessagesClient(client.Conn()).Commit(ctx, &pb.CommitRequest{Token: []byte(name)})
 		emit("status", fields{"name": name, "grpc": int(status.Code(err))}, errorFields(tidemill.FromGRPC(err)))
-		return nil
-	})
-}
-
-func bench(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	value, start := bytes.Repeat([]byte("x"), args.Size), time.Now()
-	for n := range args.Records {
-		client.PublishAsync(ctx, args.Topic, tidemill.Record{Key: strconv.AppendInt(nil, int64(n), 10), Value: value})
-	}
-	if err := client.Flush(ctx); err != nil {
-		return err
-	}
-	rates := fields{"publish": float64(args.Records) / time.Since(start).Seconds()}
-
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	count, start := 0, time.Now()
-	config := tidemill.ConsumeConfig{Topics: []string{args.Topic}, Group: args.Group}
-	return client.Consume(ctx, config, func(context.Context, tidemill.ConsumedRecord) error {
-		if count++; count == args.Records {
-			emit("rate", rates, fields{"consume": float64(count) / time.Since(start).Seconds()})
-			stop()
-		}
 		return nil
 	})
 }
