@@ -4,13 +4,13 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CompletableFuture;
 
 /** The records that were unconfirmed when closing reached its time limit. */
 final class Abandoned {
-  private final List<Failure> failures = new ArrayList<>();
+  private final List<Pending> records = new ArrayList<>();
   // Neighbours usually fail alike, and an exception is expensive to make.
   private final Map<Reason, TidemillException> errors = new HashMap<>();
+  private final Tally tally;
   private int notWritten;
   private int unknown;
 
@@ -23,33 +23,38 @@ final class Abandoned {
     }
   }
 
-  private record Failure(CompletableFuture<Written> future, TidemillException error) {
-    void report() {
-      future.completeExceptionally(error);
-    }
-  }
-
   /** Starts with the calls that waited for room, which report their own failure. */
-  Abandoned(int waitingCalls) {
+  Abandoned(int waitingCalls, Tally tally) {
+    this.tally = tally;
     notWritten = waitingCalls;
   }
 
-  void add(Pending record, TidemillException laneError) {
-    Reason reason = record.abandon(laneError);
-    if (reason != null) {
-      failures.add(new Failure(record.future, errors.computeIfAbsent(reason, Reason::toError)));
+  /**
+   * Finishes a record, unless it has its outcome already. If no attempt has failed for it, it gets
+   * the lane's last error.
+   */
+  void add(Pending record, boolean inFlight, TidemillException laneError) {
+    if (record.open()) {
+      record.inDoubt |= inFlight;
+      var reason = new Reason(record.error == null ? laneError : record.error, record.inDoubt);
+      record.error = errors.computeIfAbsent(reason, Reason::toError);
       unknown += reason.unknown() ? 1 : 0;
       notWritten += reason.unknown() ? 0 : 1;
     }
+    if (!record.finished) {
+      record.finished = true;
+      (record.written == null ? tally.publishFailures : tally.published).increment();
+    }
+    records.add(record);
   }
 
-  /** Fails the futures that have no callback, so that a slow callback cannot hold them up. */
-  void failThoseWithoutCallbacks() {
-    failures.stream().filter(f -> f.future().getNumberOfDependents() == 0).forEach(Failure::report);
+  /** Completes the futures that have no callback, so that a slow callback cannot hold them up. */
+  void reportThoseWithoutCallbacks() {
+    records.stream().filter(r -> r.future.getNumberOfDependents() == 0).forEach(Pending::report);
   }
 
-  void failAll() {
-    failures.forEach(Failure::report);
+  void reportAll() {
+    records.forEach(Pending::report);
   }
 
   /** Returns the error with which closing fails. */

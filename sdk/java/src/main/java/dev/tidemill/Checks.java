@@ -25,6 +25,12 @@ final class Checks {
         : limit.toMillis();
   }
 
+  static void that(boolean valid, String rule) {
+    if (!valid) {
+      throw new IllegalArgumentException(rule);
+    }
+  }
+
   static String notEmpty(String name, String value) {
     if (value == null || value.isEmpty()) {
       throw new IllegalArgumentException(name + " must not be null or empty");

@@ -4,6 +4,7 @@ import io.grpc.Channel;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -16,6 +17,7 @@ import java.util.function.Supplier;
 public final class Client implements AutoCloseable {
   private final Connection connection;
   private final Stubs stubs;
+  private final Services services;
   private final Outbox outbox;
   private final long timeoutMs;
   private final Supplier<String> tracer;
@@ -28,7 +30,8 @@ public final class Client implements AutoCloseable {
     timeoutMs = settings.deliveryTimeout.toMillis();
     tracer = settings.traceparent;
     closeTimeoutMs = settings.closeTimeoutMs;
-    outbox = new Outbox(stubs, timeoutMs);
+    services = new Services(stubs, new Tally(), new Pauses());
+    outbox = new Outbox(stubs, timeoutMs, services.tally());
     lifecycle = new Lifecycle(connection, outbox);
   }
 
@@ -71,7 +74,8 @@ public final class Client implements AutoCloseable {
    */
   public CompletableFuture<Written> publishAsync(String topic, Message message) {
     var destination = new Destination(Checks.notEmpty("topic", topic), false, message.partition);
-    return outbox.add(destination, message.toRecord(traceparent(message)));
+    var record = message.toRecord(traceparent(message));
+    return outbox.add(destination, record, record.getHeadersCount());
   }
 
   /** Sends a message to a queue, and otherwise behaves like {@link #publish}. */
@@ -83,7 +87,8 @@ public final class Client implements AutoCloseable {
   /** Sends a message to a queue, and otherwise behaves like {@link #publishAsync}. */
   public CompletableFuture<Written> sendAsync(String queue, Message message) {
     var destination = new Destination(Checks.notEmpty("queue", queue), true, Message.ANY_PARTITION);
-    return outbox.add(destination, message.toOutgoing(traceparent(message)));
+    var outgoing = message.toOutgoing(traceparent(message));
+    return outbox.add(destination, outgoing, outgoing.getHeadersCount());
   }
 
   /** Waits until the futures of all earlier records are complete. Only they report failures. */
@@ -97,10 +102,63 @@ public final class Client implements AutoCloseable {
     return consume(ConsumeOptions.topics(topic).group(group), handler);
   }
 
-  /** Starts a consumer, which calls the handler for one record at a time and commits after it. */
+  /**
+   * Starts a consumer, which calls the handler for each partition's records in order and commits
+   * after it. If the handler throws, only that partition waits for the retry.
+   *
+   * @throws IllegalArgumentException if the options contradict each other
+   */
   public Subscription consume(ConsumeOptions options, Handler<Received> handler) {
     Objects.requireNonNull(handler, "handler");
-    return lifecycle.start(signal -> new GroupConsumer(stubs, signal, options, handler));
+    options.checkForConsumer(false);
+    return lifecycle.start(
+        signal ->
+            new GroupConsumer(
+                services, signal, options, Calls.ofRecords(services, signal, options, handler)));
+  }
+
+  /**
+   * Starts a consumer whose handler gets consecutive records of one partition, in a list that is
+   * never empty. If it throws for several records, it gets each of them again in a list of its own,
+   * so it should store a list atomically or idempotently.
+   *
+   * @throws IllegalArgumentException if the options contradict each other
+   */
+  public Subscription consumeBatches(ConsumeOptions options, Handler<List<Received>> handler) {
+    Objects.requireNonNull(handler, "handler");
+    options.checkForConsumer(true);
+    return lifecycle.start(
+        signal ->
+            new GroupConsumer(
+                services, signal, options, Calls.ofLists(services, signal, options, handler)));
+  }
+
+  /**
+   * Pauses these partitions, or the whole topic if there are none, for this client's present and
+   * future consumers in the group. It does not wait for a running handler, so a handler may call
+   * it.
+   */
+  public void pause(String group, String topic, int... partitions) {
+    services.pauses().set(group, topic, partitions, true);
+  }
+
+  /** Undoes {@link #pause}. For each partition, the last call that covers it counts. */
+  public void resume(String group, String topic, int... partitions) {
+    services.pauses().set(group, topic, partitions, false);
+  }
+
+  /**
+   * Starts to read a topic without a group. It commits nothing.
+   *
+   * @throws IllegalArgumentException if the options have an offset but no partition
+   */
+  public RecordReader read(ReadOptions options) {
+    return lifecycle.open(new Scan(services, options));
+  }
+
+  /** Returns the totals since the client was created. It never waits, and works after closing. */
+  public Counters counters() {
+    return services.tally().snapshot();
   }
 
   /**
@@ -110,7 +168,7 @@ public final class Client implements AutoCloseable {
    */
   public Subscription work(WorkOptions options, Handler<Job> handler) {
     Objects.requireNonNull(handler, "handler");
-    return lifecycle.start(signal -> new Worker(stubs, signal, options, handler));
+    return lifecycle.start(signal -> new Worker(services, signal, options, handler));
   }
 
   /**
@@ -122,8 +180,9 @@ public final class Client implements AutoCloseable {
       ConsumeOptions options, String transactionalId, Transformation function) {
     Checks.notEmpty("transactionalId", transactionalId);
     Objects.requireNonNull(function, "function");
+    options.checkForTransformation();
     return lifecycle.start(
-        signal -> new Transformer(stubs, signal, options, transactionalId, function));
+        signal -> new Transformer(services, signal, options, transactionalId, function));
   }
 
   /** Creates a topic with the default configuration, unless it exists with enough partitions. */
@@ -173,9 +232,9 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Stops the subscriptions, waits for their handlers and for all records, and disconnects. It can
-   * be called more than once and from a shutdown hook, but not from a handler or callback. It has
-   * no time limit unless {@link Settings#closeTimeout} sets one.
+   * Stops the subscriptions and readers, waits for their handlers and for all records, and
+   * disconnects. It can be called more than once and from a shutdown hook, but not from a handler
+   * or callback. It has no time limit unless {@link Settings#closeTimeout} sets one.
    *
    * @throws TidemillException with {@code DEADLINE_EXCEEDED} if it reaches that limit
    */

@@ -1,20 +1,26 @@
 package dev.tidemill;
 
+import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Objects;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
+import java.util.regex.PatternSyntaxException;
 import tidemill.v1.ConsumeFailure;
 import tidemill.v1.ConsumeRequest;
 import tidemill.v1.ConsumedGap;
 import tidemill.v1.Group.StartAt;
 
 /**
- * What a consumer reads, and how it treats failures. The callbacks run on the handler's thread, and
- * one that throws stops the consumer.
+ * What a consumer reads, and how it treats failures. The callbacks run on a handler's thread, and
+ * one that throws stops the consumer. They overlap with handlers only with {@link #concurrency}.
  */
 public final class ConsumeOptions {
   private static final int REVOKE_TIMEOUT_MS = 300_000;
+  private static final int DEFAULT_BATCH_SIZE = 500;
+  private static final long DEFAULT_BATCH_WAIT_MS = 100;
+  private static final int DEFAULT_MAX_ATTEMPTS = 5;
 
   final ConsumeRequest.Builder request =
       ConsumeRequest.newBuilder()
@@ -24,8 +30,15 @@ public final class ConsumeOptions {
           .setRevokeTimeoutMs(REVOKE_TIMEOUT_MS);
   boolean waitForCreation;
   ErrorCallback onError = ConsumeOptions::logAndRetry;
-  Consumer<ConsumedGap> onGap = ConsumeOptions::logGap;
-  Consumer<ConsumeFailure> onUnreadable = ConsumeOptions::logUnreadable;
+  Notices notices = Notices.LOGGED;
+  boolean atMostOnce;
+  // These are null until they are set.
+  String deadLetterTopic;
+  private String name;
+  private Integer concurrency;
+  private Integer batchSize;
+  private Long batchWaitMs;
+  private Integer maxAttempts;
 
   private ConsumeOptions() {}
 
@@ -70,6 +83,66 @@ public final class ConsumeOptions {
     return this;
   }
 
+  /**
+   * Sets how many partitions are handled at once, each in order and on a thread of its own. The
+   * default is 1, and the limit is 10,000. Brokers before 0.5.0 allow only 1.
+   */
+  public ConsumeOptions concurrency(int handlers) {
+    concurrency = (int) Checks.range("concurrency", handlers, 1, 10_000);
+    return this;
+  }
+
+  /** For a batch handler: sets the most records in a list, up to 100,000. The default is 500. */
+  public ConsumeOptions batchSize(int records) {
+    batchSize = (int) Checks.range("batchSize", records, 1, 100_000);
+    return this;
+  }
+
+  /** For a batch handler: sets how long a list may wait to fill, up to a minute: 100 ms. */
+  public ConsumeOptions batchWait(Duration wait) {
+    batchWaitMs = Checks.range("batchWait in ms", Checks.timeLimit("batchWait", wait), 0, 60_000);
+    return this;
+  }
+
+  /**
+   * Copies a record to this existing topic and continues, once the handler has thrown {@link
+   * Job.Reject} for it or has used up {@link #maxAttempts}.
+   */
+  public ConsumeOptions deadLetterTopic(String topic) {
+    deadLetterTopic = Checks.notEmpty("deadLetterTopic", topic);
+    return this;
+  }
+
+  /** Sets after how many failed calls a record becomes a dead letter. The default is 5. */
+  public ConsumeOptions maxAttempts(int attempts) {
+    maxAttempts = (int) Checks.range("maxAttempts", attempts, 1, Integer.MAX_VALUE);
+    return this;
+  }
+
+  /**
+   * Sets the name that describing the group shows, cut to 128 bytes. The default is the instance,
+   * or else HOST-PID.
+   */
+  public ConsumeOptions name(String name) {
+    this.name = Checks.notEmpty("name", name);
+    return this;
+  }
+
+  /**
+   * Makes this a static member with a stable name, such as a StatefulSet pod's. Its partitions then
+   * wait for it while it restarts, for the group's session timeout.
+   */
+  public ConsumeOptions instance(String instance) {
+    request.setInstance(Checks.notEmpty("instance", instance));
+    return this;
+  }
+
+  /** Commits each record or list before the handler gets it, and never retries it. */
+  public ConsumeOptions atMostOnce() {
+    atMostOnce = true;
+    return this;
+  }
+
   /** Sets what happens when the handler throws. By default it is logged and retried. */
   public ConsumeOptions onError(ErrorCallback callback) {
     onError = Objects.requireNonNull(callback, "callback");
@@ -78,14 +151,69 @@ public final class ConsumeOptions {
 
   /** Sets the callback for records that no longer exist. By default they are logged. */
   public ConsumeOptions onGap(Consumer<ConsumedGap> callback) {
-    onGap = Objects.requireNonNull(callback, "callback");
+    notices = new Notices(Objects.requireNonNull(callback, "callback"), notices.onUnreadable());
     return this;
   }
 
   /** Sets the callback for a partition that stays unreadable. By default it is logged. */
   public ConsumeOptions onUnreadable(Consumer<ConsumeFailure> callback) {
-    onUnreadable = Objects.requireNonNull(callback, "callback");
+    notices = new Notices(notices.onGap(), Objects.requireNonNull(callback, "callback"));
     return this;
+  }
+
+  int concurrencyOrDefault() {
+    return Objects.requireNonNullElse(concurrency, 1);
+  }
+
+  int batchSizeOrDefault() {
+    return Objects.requireNonNullElse(batchSize, DEFAULT_BATCH_SIZE);
+  }
+
+  long batchWaitMsOrDefault() {
+    return Objects.requireNonNullElse(batchWaitMs, DEFAULT_BATCH_WAIT_MS);
+  }
+
+  int maxAttemptsOrDefault() {
+    return Objects.requireNonNullElse(maxAttempts, DEFAULT_MAX_ATTEMPTS);
+  }
+
+  ConsumeRequest toRequest() {
+    Checks.notEmpty("group", request.getGroup());
+    String given = name == null && !request.getInstance().isEmpty() ? request.getInstance() : name;
+    return request.clone().setMemberName(Texts.name(given)).build();
+  }
+
+  /** Throws unless the options fit together, and fit a handler of lists or of single records. */
+  void checkForConsumer(boolean lists) {
+    Checks.that(lists || batchSize == null, "batchSize applies only to consumeBatches");
+    Checks.that(lists || batchWaitMs == null, "batchWait applies only to consumeBatches");
+    if (deadLetterTopic == null) {
+      Checks.that(maxAttempts == null, "maxAttempts requires deadLetterTopic");
+      return;
+    }
+    Checks.that(!atMostOnce, "deadLetterTopic cannot be combined with atMostOnce");
+    Checks.that(
+        !reads(deadLetterTopic),
+        "invalid deadLetterTopic " + deadLetterTopic + ": expected a topic that is not consumed");
+  }
+
+  void checkForTransformation() {
+    Checks.that(concurrency == null, "concurrency does not apply to transform");
+    Checks.that(deadLetterTopic == null, "deadLetterTopic does not apply to transform");
+    Checks.that(maxAttempts == null, "maxAttempts does not apply to transform");
+    Checks.that(!atMostOnce, "atMostOnce does not apply to transform");
+    checkForConsumer(false);
+  }
+
+  private boolean reads(String topic) {
+    try {
+      return request.getTopicsList().contains(topic)
+          || Pattern.matches(request.getPattern(), topic);
+    } catch (PatternSyntaxException otherDialect) {
+      // The broker's syntax decides whether the pattern is valid, and it differs from Java's.
+      Log.warn("cannot check that the pattern excludes the dead-letter topic " + topic);
+      return false;
+    }
   }
 
   private static Decision logAndRetry(Received record, Exception error, int attempt) {
@@ -93,26 +221,9 @@ public final class ConsumeOptions {
     return Decision.RETRY;
   }
 
-  private static void logGap(ConsumedGap gap) {
-    var range = gap.getGap();
-    Log.warn(
-        "offsets %d to %d of %s/%d no longer exist: %s"
-            .formatted(
-                range.getFrom(),
-                range.getTo() - 1,
-                gap.getTopic(),
-                gap.getPartition(),
-                range.getKind()));
-  }
-
-  private static void logUnreadable(ConsumeFailure failure) {
-    String reason = TidemillException.from(failure.getError()).getMessage();
-    Log.warn("cannot read " + failure.getTopic() + "/" + failure.getPartition() + ": " + reason);
-  }
-
   /** What to do with a record whose handler has thrown. */
   public enum Decision {
-    /** Calls the handler again after a backoff. */
+    /** Calls the handler again after a backoff, unless the record is now a dead letter. */
     RETRY,
     /** Treats the record as processed. */
     SKIP,
@@ -123,7 +234,7 @@ public final class ConsumeOptions {
   /** Sees each failure of a handler. */
   @FunctionalInterface
   public interface ErrorCallback {
-    /** Decides how to continue. The attempts count from 1, and start again after a reconnect. */
+    /** Decides how to continue. The attempts count from 1, and start again in a new assignment. */
     Decision decide(Received record, Exception error, int attempt);
   }
 }

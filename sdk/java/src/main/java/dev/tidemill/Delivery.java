@@ -8,9 +8,9 @@ import tidemill.v1.Common;
 
 /** What a topic's record and a queue's message have in common when a handler receives them. */
 public abstract sealed class Delivery permits Received, Job {
-  private final ByteString key;
-  private final ByteString value;
-  private final List<Common.Header> headers;
+  final ByteString key;
+  final ByteString value;
+  final List<Common.Header> headers;
 
   Delivery(ByteString key, ByteString value, List<Common.Header> headers) {
     this.key = key;

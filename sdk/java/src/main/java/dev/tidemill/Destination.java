@@ -1,26 +1,29 @@
 package dev.tidemill;
 
-import com.google.protobuf.MessageLite;
-import java.util.ArrayList;
-import java.util.List;
+import com.google.protobuf.ByteString;
+import com.google.protobuf.CodedInputStream;
+import com.google.protobuf.InvalidProtocolBufferException;
+import com.google.protobuf.Parser;
+import io.grpc.stub.StreamObserver;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import tidemill.v1.Common;
 import tidemill.v1.InitPublisherRequest;
-import tidemill.v1.OutgoingMessage;
+import tidemill.v1.PublishBatchRequest;
+import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishRequest;
+import tidemill.v1.PublishResponse;
+import tidemill.v1.RecordList;
 import tidemill.v1.SendRequest;
+import tidemill.v1.SendResponse;
 
-/** A topic, one of its partitions, or a queue. It hides how Publish and Send differ. */
+/** A topic, one of its partitions, or a queue. It hides how the methods that write differ. */
 record Destination(String name, boolean queue, int partition) {
   static final int MAX_REQUEST_BYTES = 4 << 20;
   static final int MAX_REQUEST_RECORDS = 10_000;
+  static final int MAX_BATCH_RECORDS = 32_768;
 
-  /** The result for one record, which has either {@code written} or {@code error}. */
-  record Result(Written written, Common.Error error) {}
-
-  /** The results of a request, and the next Publisher or null. */
-  record Response(List<Result> results, Common.Publisher next) {}
-
-  /** Returns whether a request that holds this much has room for another record. */
+  /** Returns whether a Publish request that holds this much has room for another record. */
   static boolean fits(int records, long bytes, int nextBytes) {
     return records == 0 || records < MAX_REQUEST_RECORDS && bytes + nextBytes <= MAX_REQUEST_BYTES;
   }
@@ -30,6 +33,15 @@ record Destination(String name, boolean queue, int partition) {
     return partition == Message.ANY_PARTITION
         ? this
         : new Destination(name, queue, Message.ANY_PARTITION);
+  }
+
+  /** Returns the number of the Protobuf field as which a {@link Batch} encodes its records. */
+  int field() {
+    return queue ? SendRequest.MESSAGES_FIELD_NUMBER : RecordList.RECORDS_FIELD_NUMBER;
+  }
+
+  int maxHeaders() {
+    return queue ? 100_000 : 500_000;
   }
 
   Common.Publisher init(Stubs stubs, long timeoutMs, Common.Publisher previous) {
@@ -46,25 +58,70 @@ record Destination(String name, boolean queue, int partition) {
     return partition == Message.ANY_PARTITION ? request : request.setPartition(partition);
   }
 
-  Response write(Stubs stubs, long timeoutMs, Common.Publisher publisher, List<MessageLite> items) {
-    var results = new ArrayList<Result>(items.size());
+  /** Starts a PublishBatch request. */
+  CompletableFuture<Response> writeBatch(
+      Stubs stubs, long timeoutMs, Common.Publisher publisher, Batch batch, boolean afterPrevious) {
+    var request = PublishBatchRequest.newBuilder().setTopic(name).setRecords(batch.bytes());
+    request.setPublisher(publisher).setAfterPrevious(afterPrevious);
+    if (partition != Message.ANY_PARTITION) {
+      request.setPartition(partition);
+    }
+    int count = batch.records.size();
+    CompletableFuture<PublishBatchResponse> response =
+        call(to -> stubs.asyncMessages(timeoutMs).publishBatch(request.build(), to));
+    return response.thenApply(results -> Response.of(results, count));
+  }
+
+  /** Starts a Send or Publish request. */
+  CompletableFuture<Response> write(
+      Stubs stubs, long timeoutMs, Common.Publisher publisher, Batch batch) {
+    int count = batch.records.size();
     if (queue) {
-      var request = SendRequest.newBuilder().setQueue(name).setPublisher(publisher);
-      items.forEach(item -> request.addMessages((OutgoingMessage) item));
-      var response = stubs.queues(timeoutMs).send(request.build());
-      for (var r : response.getResultsList()) {
-        var written = new Written(r.getPartition(), r.getOffset(), r.getId(), r.getDuplicate());
-        results.add(r.hasError() ? new Result(null, r.getError()) : new Result(written, null));
-      }
-      return new Response(results, response.hasPublisher() ? response.getPublisher() : null);
+      var request = parse(SendRequest.parser(), batch.bytes()).toBuilder();
+      request.setQueue(name).setPublisher(publisher);
+      CompletableFuture<SendResponse> response =
+          call(to -> stubs.asyncQueues(timeoutMs).send(request.build(), to));
+      return response.thenApply(results -> Response.of(results, count));
     }
     var request = publishRequest().setPublisher(publisher);
-    items.forEach(item -> request.addRecords((Common.Record) item));
-    var response = stubs.messages(timeoutMs).publish(request.build());
-    for (var r : response.getResultsList()) {
-      var written = new Written(r.getPartition(), r.getOffset(), "", false);
-      results.add(r.hasError() ? new Result(null, r.getError()) : new Result(written, null));
+    request.addAllRecords(parse(RecordList.parser(), batch.bytes()).getRecordsList());
+    CompletableFuture<PublishResponse> response =
+        call(to -> stubs.asyncMessages(timeoutMs).publish(request.build(), to));
+    return response.thenApply(results -> Response.of(results, count));
+  }
+
+  /** The result refers to the bytes instead of copying them. */
+  private static <T> T parse(Parser<T> parser, ByteString bytes) {
+    CodedInputStream in = bytes.newCodedInput();
+    in.enableAliasing(true);
+    try {
+      return parser.parseFrom(in);
+    } catch (InvalidProtocolBufferException malformed) {
+      throw new IllegalStateException("cannot decode the client's own records", malformed);
     }
-    return new Response(results, response.hasPublisher() ? response.getPublisher() : null);
+  }
+
+  private static <T> CompletableFuture<T> call(Consumer<StreamObserver<T>> start) {
+    var result = new CompletableFuture<T>();
+    start.accept(
+        new StreamObserver<>() {
+          @Override
+          public void onNext(T response) {
+            result.complete(response);
+          }
+
+          @Override
+          public void onError(Throwable failure) {
+            result.completeExceptionally(failure);
+          }
+
+          @Override
+          public void onCompleted() {
+            if (!result.isDone()) {
+              onError(TidemillException.internal("the broker sent no response"));
+            }
+          }
+        });
+    return result;
   }
 }

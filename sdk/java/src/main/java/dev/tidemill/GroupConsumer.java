@@ -1,146 +1,172 @@
 package dev.tidemill;
 
-import java.util.LinkedHashMap;
-import java.util.List;
-import java.util.Map;
-import java.util.Set;
+import java.util.Objects;
 import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
-import tidemill.v1.CommitProgressRequest;
-import tidemill.v1.CommitRequest;
-import tidemill.v1.CommitResponse;
-import tidemill.v1.ConsumeResponse;
-import tidemill.v1.ConsumedRecord;
-import tidemill.v1.PartitionOffset;
+import tidemill.v1.ConsumeRequest;
+import tidemill.v1.ConsumeStreamRequest;
+import tidemill.v1.ConsumeStreamResponse;
+import tidemill.v1.ConsumeStreamStart;
 
-/** Calls a handler for one record at a time, and commits after it. */
+/**
+ * A member of a group. Its thread runs one stream after the other, while the handlers run on the
+ * dispatcher's threads.
+ */
 final class GroupConsumer implements Runnable {
-  private static final long PROGRESS_INTERVAL_MS = 1000;
-  // How long a commit is still retried when the stream has ended.
-  private static final long LAST_COMMIT_MS = 10_000;
-  private static final Set<String> MEMBERSHIP_LOST = Set.of("FENCED_MEMBER", "UNKNOWN_MEMBER");
+  private static final long LAST_COMMIT_MS = 15_000;
 
-  private final Stubs stubs;
+  private final Services services;
   private final Signal signal;
-  private final Reader reader;
-  private final Handler<Received> handler;
+  private final Calls calls;
+  private final ConsumeRequest request;
+  private final Reopening reopening;
+  private final Updates updates;
+  private final Dispatcher dispatcher;
+  private final TokenConsumer fallback;
 
-  GroupConsumer(Stubs stubs, Signal signal, ConsumeOptions options, Handler<Received> handler) {
-    this.stubs = stubs;
+  GroupConsumer(Services services, Signal signal, ConsumeOptions options, Calls calls) {
+    this.services = services;
     this.signal = signal;
-    this.reader = new Reader(stubs, signal, options);
-    this.handler = handler;
+    this.calls = calls;
+    request = options.toRequest();
+    reopening = new Reopening(options.waitForCreation, services.tally());
+    updates = new Updates(signal);
+    dispatcher = new Dispatcher(signal, options, services.pauses(), calls, updates);
+    fallback = new TokenConsumer(services, signal, options, calls, reopening);
   }
 
   @Override
   public void run() {
+    try {
+      checkDeadLetterTopic();
+      services.pauses().watch(this::pausesChanged, this::runStreams);
+    } catch (RuntimeException | Error failure) {
+      synchronized (signal) {
+        dispatcher.fail(failure);
+      }
+    }
+    synchronized (signal) {
+      dispatcher.close();
+    }
+  }
+
+  private void checkDeadLetterTopic() {
+    while (calls.deadLetters != null && !signal.stopped()) {
+      try {
+        calls.deadLetters.check();
+        reopening.reset();
+        return;
+      } catch (TidemillException error) {
+        if (!reopening.allowedAfter(error)) {
+          throw error;
+        }
+        signal.await(reopening.delayMs(error), signal::stopped);
+      }
+    }
+  }
+
+  private void pausesChanged() {
+    synchronized (signal) {
+      dispatcher.pausesChanged();
+      signal.wake();
+    }
+  }
+
+  private void runStreams() {
     while (!signal.stopped()) {
+      TidemillException error = runStream();
+      if (error != null && error.unimplemented()) {
+        error = runFallback();
+      }
+      if (error != null && !reopening.allowedAfter(error)) {
+        throw error;
+      }
+      reopening.pause(signal, error);
+    }
+  }
+
+  /** Returns the error that has ended the stream, or null after a stop. */
+  private TidemillException runStream() {
+    var start = ConsumeStreamStart.newBuilder().setConsume(request);
+    var feed = Feed.stream(services.stubs(), signal, start);
+    synchronized (signal) {
       try {
-        reader.read((inbox, response) -> new Batch(inbox, response).process());
-        reader.pause(null);
-      } catch (TidemillException error) {
-        if (!reader.reopening.allowedAfter(error)) {
-          throw error;
+        serve(feed, signal::stopped);
+        if (!signal.stopped()) {
+          return Objects.requireNonNullElseGet(feed.error(), TidemillException::streamEnded);
         }
-        reader.pause(error);
+        serve(feed, () -> dispatcher.idle() || signal.cancelled());
+        // A stream that the broker has not accepted yet has nothing to commit.
+        if (feed.accepted() && !signal.cancelled()) {
+          leave(feed);
+        }
+        return null;
+      } finally {
+        feed.cancel();
+        dispatcher.streamEnded();
       }
     }
   }
 
-  /** Returns the offset of the first of these records in each partition. */
-  static List<PartitionOffset> firstOffsets(List<ConsumedRecord> records) {
-    var first = new LinkedHashMap<Map.Entry<String, Integer>, PartitionOffset>();
-    for (ConsumedRecord record : records) {
-      first.computeIfAbsent(
-          Map.entry(record.getTopic(), record.getPartition()),
-          partition ->
-              PartitionOffset.newBuilder()
-                  .setTopic(record.getTopic())
-                  .setPartition(record.getPartition())
-                  .setOffset(record.getOffset())
-                  .build());
+  /** Applies responses and sends updates, until the condition holds or the stream has ended. */
+  private void serve(Feed<ConsumeStreamRequest, ConsumeStreamResponse> feed, BooleanSupplier done) {
+    while (!done.getAsBoolean() && !feed.ended()) {
+      for (var response = feed.poll(); response != null; response = feed.poll()) {
+        dispatcher.apply(response);
+        if (response.getDeliveriesCount() > 0) {
+          reopening.reset();
+        }
+      }
+      dispatcher.fireTimers();
+      Deadline report = updates.due();
+      if (report != null && report.passed()) {
+        updates.flush(feed::send);
+      }
+      Deadline due = nextDue();
+      signal.await(
+          due == null ? Signal.FOREVER_MS : due.remainingMillis() + 1,
+          () -> done.getAsBoolean() || feed.ready() || !Objects.equals(due, nextDue()));
     }
-    return List.copyOf(first.values());
   }
 
-  /** The progress within one response. */
-  private final class Batch {
-    private final Inbox inbox;
-    private final ConsumeResponse response;
-    private final List<ConsumedRecord> records;
-    private Deadline nextProgress = Deadline.in(PROGRESS_INTERVAL_MS);
-    private int handled;
-    private int committed;
-    private boolean usable = true;
+  private Deadline nextDue() {
+    return Deadline.earlier(updates.due(), dispatcher.nextTimer());
+  }
 
-    Batch(Inbox inbox, ConsumeResponse response) {
-      this.inbox = inbox;
-      this.response = response;
-      this.records = response.getRecordsList();
-    }
-
-    boolean process() {
-      try {
-        handleRecords();
-      } catch (RuntimeException | Error failure) {
-        try {
-          commitProgress();
-        } catch (TidemillException second) {
-          failure.addSuppressed(second);
-        }
-        throw failure;
-      }
-      if (handled < records.size()) {
-        commitProgress();
-        return false;
-      }
-      if (!response.getToken().isEmpty()) {
-        var request = CommitRequest.newBuilder().setToken(response.getToken()).build();
-        commit(() -> stubs.messages(Stubs.TIMEOUT_MS).commit(request));
-      }
-      return usable;
-    }
-
-    private void handleRecords() {
-      BooleanSupplier mayRetry = this::commitProgress;
-      for (ConsumedRecord record : records) {
-        if (nextProgress.passed()) {
-          commitProgress();
-        }
-        if (!usable || !reader.handle(inbox, new Received(record), handler, mayRetry)) {
-          return;
-        }
-        handled++;
+  /** Reports the last progress, and waits until the broker has committed it. */
+  private void leave(Feed<ConsumeStreamRequest, ConsumeStreamResponse> feed) {
+    boolean open = !feed.ended();
+    updates.flush(feed::send);
+    feed.closeSendingSide();
+    Deadline limit = Deadline.in(LAST_COMMIT_MS);
+    while (!feed.ended() && !limit.passed() && !signal.cancelled()) {
+      if (feed.poll() == null) {
+        signal.await(limit.remainingMillis() + 1, () -> feed.ready() || signal.cancelled());
       }
     }
-
-    /** Returns whether the stream can continue. */
-    private boolean commitProgress() {
-      if (handled > committed) {
-        committed = handled;
-        var request =
-            CommitProgressRequest.newBuilder()
-                .setToken(response.getToken())
-                .addAllPending(firstOffsets(records.subList(handled, records.size())))
-                .build();
-        commit(() -> stubs.messages(Stubs.TIMEOUT_MS).commitProgress(request));
-        nextProgress = Deadline.in(PROGRESS_INTERVAL_MS);
-      }
-      return usable;
+    TidemillException error = feed.error();
+    if (signal.cancelled() || error != null && error.renewal()) {
+      // A renewal ends the stream only after everything is committed.
+      return;
+    } else if (!feed.ended()) {
+      String text = "the broker did not confirm the last commit within 15 seconds";
+      throw TidemillException.local("DEADLINE_EXCEEDED", true, text);
+    } else if (error != null || !open) {
+      throw Objects.requireNonNullElseGet(error, TidemillException::streamEnded);
     }
+  }
 
-    private void commit(Supplier<CommitResponse> request) {
-      Deadline limit = Deadline.in(LAST_COMMIT_MS);
-      try {
-        var result = Backoff.retry(signal, () -> inbox.ended() && limit.passed(), request);
-        usable &= result.getRefusedCount() == 0;
-      } catch (TidemillException error) {
-        if (!error.retryable() && !MEMBERSHIP_LOST.contains(error.code())) {
-          throw error;
-        }
-        Log.warn("cannot commit, so some records will be delivered again: " + error.getMessage());
-        usable = false;
+  /** Runs one stream on an older broker. Returns the error that has ended it, or null. */
+  private TidemillException runFallback() {
+    synchronized (signal) {
+      dispatcher.awaitIdle();
+    }
+    try {
+      if (!signal.stopped()) {
+        fallback.runStream();
       }
+      return null;
+    } catch (TidemillException error) {
+      return error;
     }
   }
 }

@@ -91,7 +91,7 @@ final class Inbox
 
   @Override
   public void onCompleted() {
-    onError(TidemillException.local("NOT_READY", true, "the broker ended the stream"));
+    onError(TidemillException.streamEnded());
   }
 
   @Override

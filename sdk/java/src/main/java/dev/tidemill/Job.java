@@ -46,7 +46,10 @@ public final class Job extends Delivery {
     return "message " + id();
   }
 
-  /** A handler throws this to make its message a dead letter at once. */
+  /**
+   * A handler throws this to make its message or record a dead letter at once. In a consumer
+   * without a dead-letter topic, it is an ordinary failure.
+   */
   public static final class Reject extends RuntimeException {
     private static final long serialVersionUID = 1;
 

@@ -56,6 +56,6 @@ final class JobStream implements StreamObserver<ReceiveResponse> {
 
   @Override
   public void onCompleted() {
-    onError(TidemillException.local("NOT_READY", true, "the broker ended the stream"));
+    onError(TidemillException.streamEnded());
   }
 }

@@ -5,28 +5,31 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
-import java.util.function.Supplier;
+import java.util.function.Function;
 import tidemill.v1.AcknowledgeRequest;
 import tidemill.v1.ExtendRequest;
+import tidemill.v1.QueuesGrpc;
 import tidemill.v1.RejectRequest;
 import tidemill.v1.ReleaseRequest;
 import tidemill.v1.SettleResponse;
 
 /** Extends and settles the leases of one worker. */
 final class LeaseKeeper {
+  static final int MAX_RECEIPTS = 10_000;
+
   private static final long EXTEND_RETRY_MS = 200;
   private static final long MIN_EXTEND_TIMEOUT_MS = 2000;
-  private static final long SETTLE_MS = 60_000;
   private static final long FIRST_FALLBACK_MS = 100;
   private static final long LAST_FALLBACK_MS = 30_000;
-  private static final int MAX_ERROR_CHARS = 1024;
 
   private final Stubs stubs;
   private final Signal signal;
   private final String queue;
+  private final String name;
   private final Reopening reopening;
 
-  LeaseKeeper(Stubs stubs, Signal signal, String queue, Reopening reopening) {
+  LeaseKeeper(Stubs stubs, Signal signal, String queue, String name, Reopening reopening) {
+    this.name = name;
     this.stubs = stubs;
     this.signal = signal;
     this.queue = queue;
@@ -47,30 +50,36 @@ final class LeaseKeeper {
         due.add(lease);
       }
     }
-    if (!due.isEmpty()) {
-      int durationMs = due.get(0).durationMs;
-      Threads.run(() -> extend(due, durationMs));
+    for (List<Lease> part : Lists.chunks(due, MAX_RECEIPTS)) {
+      int durationMs = part.get(0).durationMs;
+      Threads.run(() -> extend(part, durationMs));
     }
   }
 
-  /** Reports how the handler ended. Returns whether the message was acknowledged. */
-  boolean settle(Lease lease, Throwable failure) {
-    if (failure == null) {
-      var request = AcknowledgeRequest.newBuilder().setQueue(queue).addReceipts(lease.receipt());
-      return send(lease, () -> stubs.queues(Stubs.TIMEOUT_MS).acknowledge(request.build()));
-    }
+  /** Returns the acknowledgement of these leases, which is not sent yet. */
+  Settlement acknowledgement(List<Lease> leases) {
+    var request = AcknowledgeRequest.newBuilder().setQueue(queue);
+    return settlement(
+        leases, receipts -> queues().acknowledge(request.clone().addAllReceipts(receipts).build()));
+  }
+
+  /** Rejects or releases a message whose handler has failed. */
+  void settle(Lease lease, Throwable failure) {
+    String error = Texts.error(failure);
     if (failure instanceof Job.Reject) {
-      var request = RejectRequest.newBuilder().setQueue(queue).addReceipts(lease.receipt());
-      request.setError(shorten(failure.getMessage()));
-      send(lease, () -> stubs.queues(Stubs.TIMEOUT_MS).reject(request.build()));
+      var request = RejectRequest.newBuilder().setQueue(queue).setWorkerName(name).setError(error);
+      settlement(
+              List.of(lease),
+              receipts -> queues().reject(request.clone().addAllReceipts(receipts).build()))
+          .run();
     } else if (failure instanceof Job.RetryAfter retry) {
-      var request = ReleaseRequest.newBuilder().setDelayMs(retry.delayMs);
-      release(lease, request.setError(shorten(failure.getMessage())));
+      release(
+          List.of(lease), ReleaseRequest.newBuilder().setError(error).setDelayMs(retry.delayMs));
     } else {
-      var request = ReleaseRequest.newBuilder().setError(shorten(failure.toString()));
-      release(lease, request.setFallbackDelayMs(fallbackDelayMs(lease.job.deliveries())));
+      long delayMs = fallbackDelayMs(lease.job.deliveries());
+      release(
+          List.of(lease), ReleaseRequest.newBuilder().setError(error).setFallbackDelayMs(delayMs));
     }
-    return false;
   }
 
   /** Returns the delay after a failure, for a queue that has no backoff of its own. */
@@ -78,39 +87,27 @@ final class LeaseKeeper {
     return (long) Math.min(LAST_FALLBACK_MS, FIRST_FALLBACK_MS * Math.pow(2, deliveries - 1));
   }
 
-  /** Returns a message whose handler never ran, without counting the delivery. */
-  void giveBack(Lease lease) {
-    release(lease, ReleaseRequest.newBuilder().setNotStarted(true));
-  }
-
-  private void release(Lease lease, ReleaseRequest.Builder request) {
-    request.setQueue(queue).addReceipts(lease.receipt());
-    send(lease, () -> stubs.queues(Stubs.TIMEOUT_MS).release(request.build()));
-  }
-
-  /** Throws only if the whole request is refused for good, which would happen to every message. */
-  private boolean send(Lease lease, Supplier<SettleResponse> request) {
-    Deadline limit = Deadline.in(SETTLE_MS);
-    try {
-      Backoff.retry(
-          signal,
-          () -> lease.job.cancelled() || limit.passed(),
-          () -> {
-            SettleResponse response = request.get();
-            if (response.getRefusedCount() > 0) {
-              throw TidemillException.from(response.getRefused(0).getError());
-            }
-            return response;
-          });
-      return true;
-    } catch (TidemillException error) {
-      boolean stale = List.of("RECEIPT_EXPIRED", "INVALID_RECEIPT").contains(error.code());
-      if (!reopening.allowedAfter(error) && !stale) {
-        throw error;
-      }
-      Log.warn(lease.job + " is not settled and may be delivered again: " + error.getMessage());
-      return false;
+  /** Returns messages whose handlers never ran, without counting the deliveries. */
+  void giveBack(List<Lease> leases) {
+    for (List<Lease> part : Lists.chunks(leases, MAX_RECEIPTS)) {
+      release(part, ReleaseRequest.newBuilder().setNotStarted(true));
     }
+  }
+
+  private void release(List<Lease> leases, ReleaseRequest.Builder request) {
+    request.setQueue(queue).setWorkerName(name);
+    settlement(
+            leases, receipts -> queues().release(request.clone().addAllReceipts(receipts).build()))
+        .run();
+  }
+
+  private Settlement settlement(
+      List<Lease> leases, Function<List<String>, SettleResponse> request) {
+    return new Settlement(signal, reopening, leases, request);
+  }
+
+  private QueuesGrpc.QueuesBlockingStub queues() {
+    return stubs.queues(Stubs.TIMEOUT_MS);
   }
 
   private void extend(List<Lease> leases, int durationMs) {
@@ -143,9 +140,5 @@ final class LeaseKeeper {
         }
       }
     }
-  }
-
-  private static String shorten(String text) {
-    return text == null ? "" : text.substring(0, Math.min(text.length(), MAX_ERROR_CHARS));
   }
 }

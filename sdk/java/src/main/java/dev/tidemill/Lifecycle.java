@@ -16,8 +16,9 @@ final class Lifecycle {
 
   private final Connection connection;
   private final Outbox outbox;
-  // The set's monitor guards it and `closing`.
+  // The set's monitor guards it, `readers` and `closing`.
   private final Set<Subscription> subscriptions = new HashSet<>();
+  private final Set<RecordReader> readers = new HashSet<>();
   private boolean closing;
   private volatile boolean closed;
   private TidemillException failure;
@@ -33,13 +34,21 @@ final class Lifecycle {
     Runnable loop = makeLoop.apply(signal);
     var subscription = new Subscription(signal);
     synchronized (subscriptions) {
-      if (closing) {
-        throw new IllegalStateException("the client is closed");
-      }
+      requireOpen();
       subscription.start(loop, this::forget);
       subscriptions.add(subscription);
     }
     return subscription;
+  }
+
+  RecordReader open(Scan scan) {
+    var reader = new RecordReader(scan, this::forget);
+    synchronized (subscriptions) {
+      requireOpen();
+      scan.open();
+      readers.add(reader);
+    }
+    return reader;
   }
 
   /** If several threads close at once, the earliest limit applies, and all of them fail at it. */
@@ -51,10 +60,13 @@ final class Lifecycle {
       return;
     }
     List<Subscription> running;
+    List<RecordReader> reading;
     synchronized (subscriptions) {
       closing = true;
       running = List.copyOf(subscriptions);
+      reading = List.copyOf(readers);
     }
+    reading.forEach(RecordReader::close);
     running.forEach(Subscription::stop);
     boolean finished = running.stream().allMatch(s -> s.awaitEnd(limit)) && outbox.close(limit);
     synchronized (this) {
@@ -81,6 +93,18 @@ final class Lifecycle {
     late.forEach(subscription -> subscription.abandon(grace));
     Futures.await(reported, grace);
     return records.toError(late.size());
+  }
+
+  private void requireOpen() {
+    if (closing) {
+      throw new IllegalStateException("the client is closed");
+    }
+  }
+
+  private void forget(RecordReader reader) {
+    synchronized (subscriptions) {
+      readers.remove(reader);
+    }
   }
 
   private void forget(Subscription subscription) {

@@ -162,7 +162,7 @@ public final class Message {
     return queueOptions;
   }
 
-  private static Common.Header textHeader(String name, String value) {
+  static Common.Header textHeader(String name, String value) {
     return Common.Header.newBuilder().setKey(name).setValue(ByteString.copyFromUtf8(value)).build();
   }
 }

@@ -8,20 +8,19 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import tidemill.v1.Common;
 
 /** Collects records into requests, in one lane per destination and within one memory limit. */
 final class Outbox {
   private static final int MAX_RECORD_BYTES = 16 << 20;
   // Accounts for a record's objects, so that empty records are limited too.
-  private static final int OVERHEAD_BYTES = 192;
+  private static final int OVERHEAD_BYTES = 96;
   // An idle lane keeps its Publisher until no request that it gave up can still be under way.
   private static final long LANE_IDLE_MS = TimeUnit.MINUTES.toMillis(5);
   private static final ThreadLocal<Boolean> IN_LANE = ThreadLocal.withInitial(() -> false);
 
   private final Stubs stubs;
   private final long timeoutMs;
-  private final Signal senders = new Signal();
+  private final Tally tally;
   // This monitor guards the following fields and the lanes' fields.
   private final Signal signal = new Signal();
   private final Room room = new Room(signal);
@@ -32,9 +31,11 @@ final class Outbox {
   // them.
   private long failed;
   private Deadline failuresRecent = Deadline.in(0);
+  private boolean abandoned;
   private boolean abandonedReported;
 
-  Outbox(Stubs stubs, long timeoutMs) {
+  Outbox(Stubs stubs, long timeoutMs, Tally tally) {
+    this.tally = tally;
     this.stubs = stubs;
     this.timeoutMs = timeoutMs;
   }
@@ -47,24 +48,24 @@ final class Outbox {
     }
   }
 
-  CompletableFuture<Written> add(Destination destination, MessageLite item) {
+  CompletableFuture<Written> add(Destination destination, MessageLite item, int headers) {
     int size = item.getSerializedSize();
     if (size > MAX_RECORD_BYTES) {
       String text = "the record has " + size + " bytes, over 16 MiB";
       return CompletableFuture.failedFuture(
           TidemillException.local("MESSAGE_TOO_LARGE", false, text));
     }
-    int bytes = size + OVERHEAD_BYTES;
+    int encoded = Batch.sizeOf(destination, item);
     synchronized (signal) {
       if (signal.stopped()) {
         throw new IllegalStateException("the client is closed");
       }
-      TidemillException refusal = takeRoom(destination, bytes);
+      TidemillException refusal = takeRoom(destination, encoded + OVERHEAD_BYTES);
       if (refusal != null) {
         return CompletableFuture.failedFuture(refusal);
       }
       Lane lane = lanes.get(destination);
-      return (lane == null ? newLane(destination) : lane).add(item, bytes);
+      return (lane == null ? newLane(destination) : lane).add(item, encoded, headers);
     }
   }
 
@@ -73,8 +74,9 @@ final class Outbox {
     synchronized (signal) {
       var targets = new HashMap<Lane, Long>();
       lanes.values().forEach(lane -> targets.put(lane, lane.accepted));
-      while (!abandonedReported
-          && targets.entrySet().stream().anyMatch(t -> t.getKey().finished < t.getValue())) {
+      while (abandoned
+          ? !abandonedReported
+          : targets.entrySet().stream().anyMatch(t -> t.getKey().finished() < t.getValue())) {
         signal.wait();
       }
     }
@@ -97,21 +99,21 @@ final class Outbox {
   /** Refuses further records, and takes the unfinished ones from their lanes. */
   Abandoned abandon() {
     synchronized (signal) {
-      senders.cancel();
+      abandoned = true;
       signal.stop();
-      var records = new Abandoned(room.waiting());
+      var records = new Abandoned(room.waiting(), tally);
       lanes.values().forEach(lane -> lane.abandon(records));
       return records;
     }
   }
 
-  /** Fails the records' futures. The result completes when their callbacks have run. */
+  /** Completes the records' futures. The result completes when their callbacks have run. */
   CompletableFuture<Void> report(Abandoned records) {
-    records.failThoseWithoutCallbacks();
+    records.reportThoseWithoutCallbacks();
     return CompletableFuture.runAsync(
         () -> {
           IN_LANE.set(true);
-          records.failAll();
+          records.reportAll();
           IN_LANE.remove();
           synchronized (signal) {
             abandonedReported = true;
@@ -171,28 +173,38 @@ final class Outbox {
   }
 
   /** The records of one destination. It has a thread only while it has records. */
-  private final class Lane {
+  private final class Lane implements Sender.Source {
     private final Destination destination;
     private final Sender sender;
-    private final ArrayDeque<Pending> queue = new ArrayDeque<>();
-    private List<Pending> sending = List.of();
+    // The batches that the sender has taken, and those that follow them.
+    private final ArrayDeque<Batch> sending = new ArrayDeque<>();
+    private final ArrayDeque<Batch> waiting = new ArrayDeque<>();
     private long accepted;
-    private long finished;
     private boolean running;
     private Deadline expiry = Deadline.in(LANE_IDLE_MS);
 
     Lane(Destination destination) {
       this.destination = destination;
-      sender = new Sender(stubs, destination, timeoutMs, senders);
+      sender = new Sender(stubs, destination, timeoutMs, this);
     }
 
-    CompletableFuture<Written> add(MessageLite item, int bytes) {
+    CompletableFuture<Written> add(MessageLite item, int size, int headers) {
       if (!running) {
         Threads.run(this::run);
         running = true;
       }
-      var record = new Pending(item, bytes, Deadline.in(timeoutMs), this::release);
-      queue.add(record);
+      var record = new Pending(size, Deadline.in(timeoutMs));
+      Batch batch = waiting.peekLast();
+      if (batch == null || !batch.fits(size, headers)) {
+        int most =
+            sender.batching() ? Destination.MAX_BATCH_RECORDS : Destination.MAX_REQUEST_RECORDS;
+        batch = new Batch(destination, accepted, most);
+        waiting.add(batch);
+      }
+      batch.add(record, item, headers);
+      if (batch.size() >= Sender.LARGE_BYTES && batch.size() - size < Sender.LARGE_BYTES) {
+        sender.batchGrown();
+      }
       accepted++;
       if (unfinished++ == 0) {
         failed = 0;
@@ -200,54 +212,89 @@ final class Outbox {
       return record.future;
     }
 
-    void abandon(Abandoned records) {
-      sending.forEach(record -> records.add(record, sender.lastError()));
-      queue.forEach(record -> records.add(record, sender.lastError()));
-      queue.clear();
+    /** Returns how many of the accepted records, from the first on, have complete futures. */
+    long finished() {
+      Batch oldest = sending.isEmpty() ? waiting.peek() : sending.peek();
+      return oldest == null ? accepted : oldest.first;
     }
 
-    private void release(Pending record) {
+    void abandon(Abandoned records) {
+      var batches = new ArrayList<>(sending);
+      batches.addAll(waiting);
+      sender.abandon(batches, records);
+      sending.clear();
+      waiting.clear();
+    }
+
+    @Override
+    public Batch next() {
       synchronized (signal) {
-        unfinished--;
-        if (record.failed()) {
-          failed++;
+        if (!waiting.isEmpty()) {
+          return take();
+        }
+        running = false;
+        expiry = Deadline.in(LANE_IDLE_MS);
+        signal.wake();
+        return null;
+      }
+    }
+
+    @Override
+    public Batch nextLarge() {
+      synchronized (signal) {
+        return waiting.isEmpty() || waiting.peek().size() < Sender.LARGE_BYTES ? null : take();
+      }
+    }
+
+    @Override
+    public void release(List<Pending> records) {
+      int bytes = 0;
+      int failures = 0;
+      for (Pending record : records) {
+        bytes += record.size + OVERHEAD_BYTES;
+        failures += record.written == null ? 1 : 0;
+      }
+      tally.published.add(records.size() - failures);
+      tally.publishFailures.add(failures);
+      synchronized (signal) {
+        unfinished -= records.size();
+        if (failures > 0) {
+          failed += failures;
           failuresRecent = Deadline.in(ExitFlush.FLUSH_MS);
         }
-        room.release(destination, record.bytes);
+        room.release(destination, bytes);
       }
+    }
+
+    @Override
+    public void done(Batch batch) {
+      synchronized (signal) {
+        sending.remove(batch);
+        signal.wake();
+      }
+    }
+
+    @Override
+    public void putBack(List<Batch> batches) {
+      synchronized (signal) {
+        sending.clear();
+        for (int i = batches.size() - 1; i >= 0 && !abandoned; i--) {
+          waiting.addFirst(batches.get(i));
+        }
+      }
+    }
+
+    private Batch take() {
+      Batch batch = waiting.remove();
+      batch.seal();
+      sending.add(batch);
+      return batch;
     }
 
     private void run() {
       IN_LANE.set(true);
-      for (var batch = next(0); !batch.isEmpty(); batch = next(batch.size())) {
-        try {
-          sender.deliver(batch);
-        } catch (RuntimeException | Error failure) {
-          var internal = Common.Error.newBuilder().setCode("INTERNAL").setMessage("" + failure);
-          var error = TidemillException.from(internal.build());
-          batch.forEach(record -> record.attemptFailed(error));
-          batch.forEach(record -> record.fail(error));
-          Log.error("publishing failed unexpectedly", failure);
-        }
-      }
+      sender.run();
       IN_LANE.remove();
-    }
-
-    private List<Pending> next(int done) {
-      var batch = new ArrayList<Pending>();
-      synchronized (signal) {
-        long bytes = 0;
-        while (!queue.isEmpty() && Destination.fits(batch.size(), bytes, queue.peek().bytes)) {
-          bytes += queue.peek().bytes;
-          batch.add(queue.remove());
-        }
-        finished += senders.cancelled() ? 0 : done;
-        sending = batch;
-        running = !batch.isEmpty();
-        expiry = Deadline.in(LANE_IDLE_MS);
-        signal.wake();
-      }
-      return batch;
     }
   }
 }

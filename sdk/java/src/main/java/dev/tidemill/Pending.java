@@ -1,78 +1,43 @@
 package dev.tidemill;
 
-import com.google.protobuf.MessageLite;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Consumer;
 
 /**
  * A record that the client has accepted, and what the attempts to write it have shown so far. Its
- * lane decides its outcome, unless the client is closed first.
+ * bytes are in a {@link Batch}. Its sender's monitor guards the fields until it is finished.
  */
 final class Pending {
-  final MessageLite item;
-  final int bytes;
+  final int size;
   final Deadline turn;
   final CompletableFuture<Written> future = new CompletableFuture<>();
-  private final Consumer<Pending> onFinish;
-  // The record's monitor guards changes of these. Its lane reads them without that.
+  Written written;
   TidemillException error;
   boolean inDoubt;
-  volatile boolean finished;
-  private boolean inFlight;
-  private boolean failed;
+  boolean finished;
 
-  Pending(MessageLite item, int bytes, Deadline turn, Consumer<Pending> onFinish) {
-    this.item = item;
-    this.bytes = bytes;
+  Pending(int size, Deadline turn) {
+    this.size = size;
     this.turn = turn;
-    this.onFinish = onFinish;
   }
 
-  synchronized void attemptStarted() {
-    inFlight = true;
+  /** Returns whether a further attempt could still change the outcome. */
+  boolean open() {
+    return !finished && written == null;
   }
 
-  synchronized void attemptFailed(TidemillException failure) {
-    error = failure;
-    inDoubt |= failure.outcomeUnknown();
-    inFlight = false;
+  void attemptFailed(TidemillException failure) {
+    if (open()) {
+      error = failure;
+      inDoubt |= failure.outcomeUnknown();
+    }
   }
 
-  void succeed(Written written) {
-    if (finish(false)) {
-      onFinish.accept(this);
+  /** Completes the future of a finished record, which runs its callbacks. */
+  void report() {
+    if (written != null) {
       future.complete(written);
+    } else {
+      future.completeExceptionally(error.withOutcomeUnknown(inDoubt));
     }
-  }
-
-  void fail(TidemillException failure) {
-    if (finish(true)) {
-      onFinish.accept(this);
-      future.completeExceptionally(failure.withOutcomeUnknown(inDoubt));
-    }
-  }
-
-  synchronized boolean failed() {
-    return failed;
-  }
-
-  /**
-   * Takes the record from its lane, and leaves its future to the caller. Returns null if the lane
-   * has finished it. A record that no attempt has failed gets the lane's last error.
-   */
-  synchronized Abandoned.Reason abandon(TidemillException laneError) {
-    if (!finish(true)) {
-      return null;
-    }
-    return new Abandoned.Reason(error == null ? laneError : error, inDoubt || inFlight);
-  }
-
-  private synchronized boolean finish(boolean failure) {
-    if (finished) {
-      return false;
-    }
-    finished = true;
-    failed = failure;
-    return true;
   }
 }

@@ -26,6 +26,12 @@ public final class QueueOptions {
     return this;
   }
 
+  /** Sets the number of partitions of a new queue. The default is 1. */
+  public QueueOptions partitions(int partitions) {
+    request.setPartitions((int) Checks.range("partitions", partitions, 1, 100_000));
+    return this;
+  }
+
   /** Adds settings such as {@code queue.lease.ms}. */
   public QueueOptions settings(Map<String, String> settings) {
     request.putAllSettings(settings);

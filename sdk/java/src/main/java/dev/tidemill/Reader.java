@@ -1,44 +1,50 @@
 package dev.tidemill;
 
-import java.util.concurrent.CompletionException;
-import java.util.function.BooleanSupplier;
-import java.util.function.Consumer;
-import tidemill.v1.ConsumeFailure;
 import tidemill.v1.ConsumeRequest;
 import tidemill.v1.ConsumeResponse;
-import tidemill.v1.ConsumedGap;
 
-/** What the consumer and the exactly-once helper share: streams, callbacks and retried handlers. */
+/**
+ * What the exactly-once helper shares with the consumer for older brokers: Consume streams,
+ * callbacks and retried handlers.
+ */
 final class Reader {
   private final Stubs stubs;
   private final Signal signal;
   private final ConsumeRequest request;
-  private final ConsumeOptions.ErrorCallback onError;
-  private final Consumer<ConsumedGap> onGap;
-  private final Consumer<ConsumeFailure> onUnreadable;
-  final Reopening reopening;
+  private final Calls calls;
+  private final Reopening reopening;
 
   /** Processes a response, and returns whether its stream can continue. */
   interface Processor {
     boolean process(Inbox inbox, ConsumeResponse response);
   }
 
-  Reader(Stubs stubs, Signal signal, ConsumeOptions options) {
+  /** Runs before each call and before each backoff. False means that the stream must be left. */
+  interface Gate {
+    Gate OPEN = new Gate() {};
+
+    default boolean mayCall(Received record) {
+      return true;
+    }
+
+    default boolean mayRetry() {
+      return true;
+    }
+  }
+
+  Reader(Stubs stubs, Signal signal, ConsumeRequest request, Calls calls, Reopening reopening) {
     this.stubs = stubs;
     this.signal = signal;
-    request = options.request.build();
-    Checks.notEmpty("group", request.getGroup());
-    reopening = new Reopening(options.waitForCreation);
-    onError = options.onError;
-    onGap = options.onGap;
-    onUnreadable = options.onUnreadable;
+    this.request = request;
+    this.calls = calls;
+    this.reopening = reopening;
   }
 
   /** Reads one stream until the processor leaves it, a stop is requested, or it throws. */
   void read(Processor processor) {
     try (Inbox inbox = Inbox.open(stubs.channel(), request, signal)) {
       for (var response = inbox.next(); response != null; response = inbox.next()) {
-        report(response);
+        calls.notices.report(response);
         if (!processor.process(inbox, response)) {
           inbox.throwIfBroken();
           return;
@@ -48,70 +54,42 @@ final class Reader {
     }
   }
 
-  /** Waits before the next stream. The error that ended the last one may be null. */
-  void pause(TidemillException error) {
-    if (!signal.stopped()) {
-      signal.await(reopening.delayMs(error), signal::stopped);
-    }
-  }
-
   /**
-   * Calls the handler until it succeeds or the record is skipped. Returns false if the stream must
-   * be left first.
+   * Calls the handler until it succeeds, or the record is skipped or a dead letter. Returns false
+   * if the stream must be left first.
    */
-  boolean handle(
-      Inbox inbox, Received record, Handler<Received> handler, BooleanSupplier mayRetry) {
-    Backoff backoff = null;
-    for (int attempt = 1; !inbox.ended(); attempt++) {
-      try {
-        handler.handle(record);
-        // A handler that returns after it was cancelled may not have done its work.
-        return !signal.cancelled();
-      } catch (Exception failure) {
-        if (signal.cancelled()) {
+  boolean handle(Inbox inbox, Received record, Gate gate) {
+    Retry retry = null;
+    while (!inbox.ended()) {
+      if (retry == null || !retry.givenUp) {
+        if (!gate.mayCall(record)) {
           return false;
         }
-        var decision = decide(record, failure, attempt);
-        if (decision == ConsumeOptions.Decision.SKIP) {
-          return true;
-        } else if (decision != ConsumeOptions.Decision.RETRY) {
-          throw new CompletionException(failure);
+        Exception failure = calls.call(record);
+        if (failure == null || signal.cancelled()) {
+          return !signal.cancelled();
         }
-      } finally {
-        // A pending interrupt would cancel the commit.
-        Thread.interrupted();
+        retry = retry == null ? new Retry(record.offset()) : retry;
+        if (calls.skips(record, failure, retry)) {
+          return true;
+        }
       }
-      if (!mayRetry.getAsBoolean()) {
+      long delayMs = retry.backoff.next();
+      if (retry.givenUp) {
+        TidemillException error = calls.deadLetters.write(record, retry);
+        if (error == null) {
+          return !signal.cancelled();
+        }
+        delayMs = Math.max(delayMs, error.retryAfter().toMillis());
+      }
+      if (!gate.mayRetry()) {
         return false;
       }
-      backoff = backoff == null ? new Backoff() : backoff;
-      signal.await(backoff.next(), () -> inbox.ended() || inbox.revoking());
+      signal.await(delayMs, () -> inbox.ended() || inbox.revoking());
       if (inbox.revoking()) {
         return false;
       }
     }
     return false;
-  }
-
-  // A callback's exception is wrapped, so that it is never taken for a retryable error of the
-  // stream.
-  private ConsumeOptions.Decision decide(Received record, Exception failure, int attempt) {
-    try {
-      return onError.decide(record, failure, attempt);
-    } catch (RuntimeException thrown) {
-      throw new CompletionException(thrown);
-    }
-  }
-
-  private void report(ConsumeResponse response) {
-    for (String topic : response.getRecreatedTopicsList()) {
-      Log.warn("topic " + topic + " was deleted and created again, so its offsets start over");
-    }
-    try {
-      response.getGapsList().forEach(onGap);
-      response.getFailuresList().forEach(onUnreadable);
-    } catch (RuntimeException thrown) {
-      throw new CompletionException(thrown);
-    }
   }
 }

@@ -1,11 +1,18 @@
 package dev.tidemill;
 
+import com.google.protobuf.ByteString;
 import java.time.Instant;
+import java.util.List;
+import tidemill.v1.Common;
 import tidemill.v1.ConsumedRecord;
 
-/** A record that a consumer has received. */
+/** A record that a consumer or a reader has received. */
 public final class Received extends Delivery {
-  private final ConsumedRecord record;
+  final TopicPartition source;
+  private final long offset;
+  private final long timestampMs;
+  // The record that it wraps, or null.
+  private final ConsumedRecord wrapped;
 
   /** Wraps a record of the generated API, for example to test a handler. */
   public Received(ConsumedRecord record) {
@@ -13,36 +20,63 @@ public final class Received extends Delivery {
         record.hasKey() ? record.getKey() : null,
         record.hasValue() ? record.getValue() : null,
         record.getHeadersList());
-    this.record = record;
+    source = new TopicPartition(record.getTopic(), record.getPartition());
+    offset = record.getOffset();
+    timestampMs = record.getTimestampMs();
+    wrapped = record;
+  }
+
+  Received(
+      TopicPartition source,
+      long offset,
+      long timestampMs,
+      ByteString key,
+      ByteString value,
+      List<Common.Header> headers) {
+    super(key, value, headers);
+    this.source = source;
+    this.offset = offset;
+    this.timestampMs = timestampMs;
+    wrapped = null;
   }
 
   /** Returns the name of its topic. */
   public String topic() {
-    return record.getTopic();
+    return source.topic();
   }
 
   /** Returns the index of its partition. */
   public int partition() {
-    return record.getPartition();
+    return source.partition();
   }
 
   /** Returns its position in the partition. */
   public long offset() {
-    return record.getOffset();
+    return offset;
   }
 
   /** Returns the time that its producer or the broker gave it. */
   public Instant timestamp() {
-    return Instant.ofEpochMilli(record.getTimestampMs());
+    return Instant.ofEpochMilli(timestampMs);
   }
 
   /** Returns the record as the generated API has it, with all its headers and without a copy. */
   public ConsumedRecord proto() {
-    return record;
+    if (wrapped != null) {
+      return wrapped;
+    }
+    var record = ConsumedRecord.newBuilder().setTopic(topic()).setPartition(partition());
+    if (key != null) {
+      record.setKey(key);
+    }
+    if (value != null) {
+      record.setValue(value);
+    }
+    return record.setOffset(offset).setTimestampMs(timestampMs).addAllHeaders(headers).build();
   }
 
   @Override
   public String toString() {
-    return "offset " + offset() + " of " + topic() + "/" + partition();
+    return "offset " + offset + " of " + source;
   }
 }

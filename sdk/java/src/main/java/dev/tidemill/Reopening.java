@@ -8,10 +8,12 @@ final class Reopening {
   private static final long REMINDER_MS = 10_000;
 
   private final boolean waitForCreation;
+  private final Tally tally;
   private final Backoff backoff = new Backoff();
   private Deadline nextReminder = Deadline.in(0);
 
-  Reopening(boolean waitForCreation) {
+  Reopening(boolean waitForCreation, Tally tally) {
+    this.tally = tally;
     this.waitForCreation = waitForCreation;
   }
 
@@ -24,11 +26,26 @@ final class Reopening {
     return waitForCreation && MISSING.contains(error.code());
   }
 
-  /** Returns the delay before the next stream. The error that ended the last one may be null. */
+  /** Waits before the next stream. The error that ended the last one may be null. */
+  void pause(Signal signal, TidemillException error) {
+    if (!signal.stopped()) {
+      signal.await(streamDelayMs(error), signal::stopped);
+    }
+  }
+
+  /** Returns the delay before the next stream, and counts a reconnect if there was an error. */
+  long streamDelayMs(TidemillException error) {
+    if (error != null && !error.renewal()) {
+      tally.reconnects.increment();
+    }
+    return delayMs(error);
+  }
+
+  /** Returns the delay before the next request. The error of the last one may be null. */
   long delayMs(TidemillException error) {
     if (error == null) {
       return backoff.next();
-    } else if (error.subcode().equals("CONNECTION_RENEWED")) {
+    } else if (error.renewal()) {
       return 0;
     } else if (!awaitsCreation(error)) {
       return backoff.after(error);

@@ -36,15 +36,23 @@ final class Signal {
   synchronized void await(long millis, BooleanSupplier condition) {
     Deadline deadline = Deadline.in(millis);
     boolean interrupted = false;
-    while (!condition.getAsBoolean() && !deadline.passed()) {
+    while (true) {
       try {
-        wait(Math.max(1, deadline.remainingMillis()));
+        awaitInterruptibly(deadline, condition);
+        break;
       } catch (InterruptedException pending) {
         interrupted = true;
       }
     }
     if (interrupted) {
       Thread.currentThread().interrupt();
+    }
+  }
+
+  synchronized void awaitInterruptibly(Deadline deadline, BooleanSupplier condition)
+      throws InterruptedException {
+    while (!condition.getAsBoolean() && !deadline.passed()) {
+      wait(Math.max(1, deadline.remainingMillis()));
     }
   }
 }

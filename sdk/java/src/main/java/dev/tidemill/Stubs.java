@@ -8,7 +8,7 @@ import tidemill.v1.MessagesGrpc;
 import tidemill.v1.QueuesGrpc;
 import tidemill.v1.TransactionsGrpc;
 
-/** Makes blocking stubs for one request each, with its deadline. */
+/** Makes stubs for one request each, with its deadline. */
 record Stubs(Channel channel) {
   // A broker retries a request for at most 30 seconds.
   static final long TIMEOUT_MS = 35_000;
@@ -19,6 +19,14 @@ record Stubs(Channel channel) {
 
   QueuesGrpc.QueuesBlockingStub queues(long timeoutMs) {
     return QueuesGrpc.newBlockingStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
+  }
+
+  MessagesGrpc.MessagesStub asyncMessages(long timeoutMs) {
+    return MessagesGrpc.newStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
+  }
+
+  QueuesGrpc.QueuesStub asyncQueues(long timeoutMs) {
+    return QueuesGrpc.newStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
   }
 
   TransactionsGrpc.TransactionsBlockingStub transactions() {

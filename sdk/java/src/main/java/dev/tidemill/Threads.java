@@ -1,6 +1,8 @@
 package dev.tidemill;
 
 import java.util.concurrent.Executor;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -15,6 +17,11 @@ final class Threads {
 
   static void run(Runnable task) {
     POOL.execute(task);
+  }
+
+  /** Returns an executor whose one thread starts with the first task, and lives until shutdown. */
+  static ExecutorService single() {
+    return Executors.newSingleThreadExecutor(Own::new);
   }
 
   /** Returns whether the caller is a handler or a callback. */

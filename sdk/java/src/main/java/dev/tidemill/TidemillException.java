@@ -78,6 +78,16 @@ public final class TidemillException extends RuntimeException {
     return new TidemillException(error.build(), false, null);
   }
 
+  /** Returns a failure of the library or of the protocol, after which a write is in doubt. */
+  static TidemillException internal(String message) {
+    return from(Common.Error.newBuilder().setCode("INTERNAL").setMessage(message).build());
+  }
+
+  /** Returns the failure of a stream that has ended with OK although nobody asked for that. */
+  static TidemillException streamEnded() {
+    return local("NOT_READY", true, "the broker ended the stream");
+  }
+
   /** Returns Tidemill's error code, such as {@code UNKNOWN_TOPIC}. */
   public String code() {
     return error.getCode();
@@ -109,8 +119,21 @@ public final class TidemillException extends RuntimeException {
 
   /** Returns whether the whole request failed with the status INVALID_ARGUMENT. */
   boolean invalidRequest() {
-    return getCause() != null
-        && Status.fromThrowable(getCause()).getCode() == Status.Code.INVALID_ARGUMENT;
+    return hasStatus(Status.Code.INVALID_ARGUMENT);
+  }
+
+  /** Returns whether the broker does not know the method. */
+  boolean unimplemented() {
+    return hasStatus(Status.Code.UNIMPLEMENTED);
+  }
+
+  /** Returns whether a stream has ended only because the broker renews its connection. */
+  boolean renewal() {
+    return subcode().equals("CONNECTION_RENEWED");
+  }
+
+  private boolean hasStatus(Status.Code code) {
+    return getCause() != null && Status.fromThrowable(getCause()).getCode() == code;
   }
 
   private static String describe(Common.Error error) {

@@ -33,17 +33,28 @@ final class Transformer implements Runnable {
 
   private final Stubs stubs;
   private final Signal signal;
+  private final Tally tally;
+  private final Reopening reopening;
   private final Reader reader;
   private final InitTransactionsRequest init;
   private final Transformation transformation;
+  // The outputs of the current response.
+  private final Map<Destination, List<Common.Record>> outputs = new LinkedHashMap<>();
   private Common.Transaction transaction;
   private boolean open;
 
   Transformer(
-      Stubs stubs, Signal signal, ConsumeOptions options, String id, Transformation function) {
-    this.stubs = stubs;
+      Services services,
+      Signal signal,
+      ConsumeOptions options,
+      String id,
+      Transformation function) {
+    this.stubs = services.stubs();
+    this.tally = services.tally();
     this.signal = signal;
-    this.reader = new Reader(stubs, signal, options);
+    this.reopening = new Reopening(options.waitForCreation, tally);
+    var calls = Calls.ofRecords(services, signal, options, this::collect);
+    this.reader = new Reader(stubs, signal, options.toRequest(), calls, reopening);
     this.init = InitTransactionsRequest.newBuilder().setTransactionalId(id).build();
     this.transformation = function;
   }
@@ -56,7 +67,7 @@ final class Transformer implements Runnable {
           advance(() -> stubs.transactions().initTransactions(init));
         }
         reader.read(this::process);
-        reader.pause(null);
+        reopening.pause(signal, null);
       } catch (StatusRuntimeException | TidemillException failure) {
         recover(TidemillException.from(failure));
       }
@@ -64,7 +75,7 @@ final class Transformer implements Runnable {
   }
 
   private void recover(TidemillException error) {
-    boolean fatal = !reader.reopening.allowedAfter(error) && !RESTARTABLE.contains(error.code());
+    boolean fatal = !reopening.allowedAfter(error) && !RESTARTABLE.contains(error.code());
     // Initialising again would take the id back from a newer instance, so the transaction is
     // aborted.
     if (open && !error.code().equals("PRODUCER_FENCED")) {
@@ -85,14 +96,13 @@ final class Transformer implements Runnable {
     if (fatal) {
       throw error;
     }
-    reader.pause(error);
+    reopening.pause(signal, error);
   }
 
   private boolean process(Inbox inbox, ConsumeResponse response) {
-    var outputs = new LinkedHashMap<Destination, List<Common.Record>>();
-    Handler<Received> handler = record -> collect(record, outputs);
+    outputs.clear();
     for (ConsumedRecord record : response.getRecordsList()) {
-      if (!reader.handle(inbox, new Received(record), handler, () -> true)) {
+      if (!reader.handle(inbox, new Received(record), Reader.Gate.OPEN)) {
         return false;
       }
     }
@@ -107,12 +117,13 @@ final class Transformer implements Runnable {
             .setToken(response.getToken())
             .build();
     advance(() -> stubs.transactions().commitTransaction(commit));
+    outputs.values().forEach(records -> tally.published.add(records.size()));
+    outputs.clear();
     return true;
   }
 
   /** Adds all outputs of a record, or none if one of them is invalid. */
-  private void collect(Received input, Map<Destination, List<Common.Record>> outputs)
-      throws Exception {
+  private void collect(Received input) throws Exception {
     var converted = new ArrayList<Map.Entry<Destination, Common.Record>>();
     for (Transformation.Output output : transformation.apply(input)) {
       Message message = output.message();

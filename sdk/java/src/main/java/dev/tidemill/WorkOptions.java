@@ -8,6 +8,8 @@ import java.util.function.BiConsumer;
 public final class WorkOptions {
   final String queue;
   int concurrency = 1;
+  int prefetch;
+  String name;
   int leaseMs;
   boolean waitForCreation;
   BiConsumer<Job, Throwable> onError = WorkOptions::log;
@@ -24,6 +26,21 @@ public final class WorkOptions {
   /** Sets how many handlers run at once, each on its own thread. The default is 1. */
   public WorkOptions concurrency(int handlers) {
     concurrency = (int) Checks.range("concurrency", handlers, 1, 10_000);
+    return this;
+  }
+
+  /**
+   * Sets how many more messages the worker leases than it has handlers, so that a free handler need
+   * not wait for the broker. The default is 0, and the limit is 10,000.
+   */
+  public WorkOptions prefetch(int messages) {
+    prefetch = (int) Checks.range("prefetch", messages, 0, 10_000);
+    return this;
+  }
+
+  /** Sets the name that describing the queue shows, cut to 128 bytes. The default is HOST-PID. */
+  public WorkOptions name(String name) {
+    this.name = Checks.notEmpty("name", name);
     return this;
   }
 

@@ -19,7 +19,7 @@ import tidemill.v1.ReceiveStreamRequest;
 
 /**
  * Runs a handler for a queue's messages. The messages that it holds and its stream's credit add up
- * to at most its concurrency. The signal's monitor guards all its state.
+ * to at most its concurrency plus its prefetch. The signal's monitor guards all its state.
  */
 final class Worker implements Runnable {
   private static final long LEASE_CHECK_MS = 50;
@@ -30,29 +30,40 @@ final class Worker implements Runnable {
   private final Stubs stubs;
   private final Signal signal;
   private final ReceiveStreamRequest.Builder first;
+  private final Tally tally;
   private final int concurrency;
+  private final int capacity;
   private final Handler<Job> handler;
   private final BiConsumer<Job, Throwable> onError;
   private final LeaseKeeper keeper;
+  private final Acknowledger acknowledger;
   private final Reopening reopening;
   private final Set<Lease> held = new HashSet<>();
+  // The messages that wait only for a free handler.
+  private final ArrayDeque<Lease> ready = new ArrayDeque<>();
   // For each FIFO key that is being worked on: the messages that wait for it.
   private final Map<ByteString, ArrayDeque<Lease>> waiting = new HashMap<>();
   private Deadline nextCheck = Deadline.in(0);
+  private int running;
   private boolean described;
   private boolean fifo;
   private JobStream stream;
   private RuntimeException fatal;
 
-  Worker(Stubs stubs, Signal signal, WorkOptions options, Handler<Job> handler) {
-    this.stubs = stubs;
+  Worker(Services services, Signal signal, WorkOptions options, Handler<Job> handler) {
+    stubs = services.stubs();
+    tally = services.tally();
     this.signal = signal;
     this.handler = handler;
     concurrency = options.concurrency;
+    capacity = concurrency + options.prefetch;
     onError = options.onError;
-    reopening = new Reopening(options.waitForCreation);
-    keeper = new LeaseKeeper(stubs, signal, options.queue, reopening);
+    reopening = new Reopening(options.waitForCreation, tally);
+    String name = Texts.name(options.name);
+    keeper = new LeaseKeeper(stubs, signal, options.queue, name, reopening);
+    acknowledger = new Acknowledger(keeper, this::settled, this::fail);
     first = ReceiveStreamRequest.newBuilder().setQueue(options.queue).setAllowRenewal(true);
+    first.setWorkerName(name);
     if (options.leaseMs > 0) {
       first.setLeaseMs(options.leaseMs);
     }
@@ -72,10 +83,13 @@ final class Worker implements Runnable {
       }
     }
     synchronized (signal) {
+      var unstarted = new ArrayList<>(ready);
+      ready.clear();
       for (var followers : waiting.values()) {
-        followers.forEach(lease -> Threads.run(() -> giveBack(List.of(lease))));
+        unstarted.addAll(followers);
         followers.clear();
       }
+      giveBack(unstarted);
       keepLeases(Signal.FOREVER_MS, held::isEmpty);
       if (fatal != null) {
         throw fatal;
@@ -102,12 +116,12 @@ final class Worker implements Runnable {
 
   /** Runs one stream until it fails or the worker stops. */
   private void receive() {
-    keepLeases(Signal.FOREVER_MS, () -> signal.stopped() || held.size() < concurrency);
+    keepLeases(Signal.FOREVER_MS, () -> signal.stopped() || held.size() < capacity);
     if (signal.stopped()) {
       return;
     }
     var current = new JobStream(signal, this::accept);
-    current.open(stubs.channel(), first.setCredit(concurrency - held.size()).build());
+    current.open(stubs.channel(), first.setCredit(capacity - held.size()).build());
     stream = current;
     keepLeases(Signal.FOREVER_MS, () -> signal.stopped() || current.error != null);
     stream = null;
@@ -117,7 +131,7 @@ final class Worker implements Runnable {
       keepLeases(Signal.FOREVER_MS, () -> current.error != null);
     } else if (reopening.allowedAfter(current.error)) {
       described = !reopening.awaitsCreation(current.error);
-      keepLeases(reopening.delayMs(current.error), signal::stopped);
+      keepLeases(reopening.streamDelayMs(current.error), signal::stopped);
     } else {
       fail(current.error);
     }
@@ -151,84 +165,132 @@ final class Worker implements Runnable {
       } else if (fifo) {
         waiting.put(message.getKey(), new ArrayDeque<>());
       }
+      ready.add(lease);
+    }
+    dispatch();
+  }
+
+  /** Starts handlers for as many ready messages as the concurrency allows. */
+  private void dispatch() {
+    while (running < concurrency && !ready.isEmpty() && !signal.stopped()) {
+      Lease lease = ready.remove();
+      running++;
       Threads.run(() -> work(lease));
     }
   }
 
-  /** Handles a message, and then those that wait for its key. */
+  /** Handles a message, and then further ready ones for as long as they succeed. */
   private void work(Lease head) {
     Lease lease = head;
     while (lease != null) {
-      boolean acknowledged = false;
-      try {
-        acknowledged = handle(lease);
-      } catch (RuntimeException | Error failure) {
-        fail(failure);
-      }
-      var abandoned = new ArrayList<Lease>();
+      Lease current = lease;
+      boolean started = start(current);
+      Throwable failure = started ? call(current.job) : null;
+      boolean cancelled;
+      boolean succeeded;
       synchronized (signal) {
-        ByteString key = lease.job.proto().getKey();
-        forget(lease);
-        lease = fifo && acknowledged ? waiting.get(key).poll() : null;
-        if (fifo && lease == null) {
-          abandoned.addAll(waiting.remove(key));
+        // A handler that returns after it was cancelled may not have done its work.
+        cancelled = current.job.cancelled() || signal.cancelled();
+        succeeded = started && failure == null && !cancelled;
+        current.handler = null;
+        // A pending interrupt would cancel the next request.
+        Thread.interrupted();
+        lease = succeeded && !signal.stopped() ? ready.poll() : null;
+        if (lease == null) {
+          running--;
+          dispatch();
         }
       }
-      giveBack(abandoned);
+      if (succeeded) {
+        tally.handled.increment();
+        acknowledger.add(current);
+      } else {
+        guarded(
+            started
+                ? () -> failed(current, failure, cancelled)
+                : () -> keeper.giveBack(List.of(current)));
+        settled(List.of(current), false);
+      }
     }
   }
 
-  /** Runs the handler and settles the message. Returns whether it was acknowledged. */
-  private boolean handle(Lease lease) {
-    boolean start;
+  /** Returns whether the handler may run, which it then does on this thread. */
+  private boolean start(Lease lease) {
     synchronized (signal) {
-      start = !signal.stopped() && !lease.job.cancelled() && !lease.expiry.passed();
+      boolean start = !signal.stopped() && !lease.job.cancelled() && !lease.expiry.passed();
       lease.handler = start ? Thread.currentThread() : null;
+      return start;
     }
-    if (!start) {
-      keeper.giveBack(lease);
-      return false;
-    }
-    Throwable failure = null;
+  }
+
+  /** Returns what the handler has thrown, or null. */
+  private Throwable call(Job job) {
     try {
-      handler.handle(lease.job);
+      handler.handle(job);
+      return null;
     } catch (Exception | Error thrown) {
-      failure = thrown;
+      tally.handlerFailures.increment();
+      return thrown;
     }
-    boolean cancelled;
-    synchronized (signal) {
-      cancelled = lease.job.cancelled() || signal.cancelled();
-      lease.handler = null;
-      // A pending interrupt would cancel the next request.
-      Thread.interrupted();
+  }
+
+  /** Acts on a handler that has thrown, was cancelled, or both. */
+  private void failed(Lease lease, Throwable failure, boolean cancelled) {
+    if (!cancelled) {
+      keeper.settle(lease, failure);
     }
-    // A handler that returns after it was cancelled may not have done its work.
-    boolean acknowledged = !cancelled && keeper.settle(lease, failure);
     if (failure != null) {
       onError.accept(lease.job, failure);
     }
-    return acknowledged;
   }
 
-  private void giveBack(List<Lease> leases) {
-    for (Lease lease : leases) {
-      try {
-        keeper.giveBack(lease);
-      } catch (RuntimeException | Error failure) {
-        fail(failure);
+  /** Forgets messages that have had their turn. Only an acknowledgement lets a key continue. */
+  private void settled(List<Lease> leases, boolean acknowledged) {
+    var abandoned = new ArrayList<Lease>();
+    synchronized (signal) {
+      for (Lease lease : fifo ? leases : List.<Lease>of()) {
+        ByteString key = lease.job.proto().getKey();
+        // After a stop, the loop may already have returned the ready messages.
+        Lease next = acknowledged && !signal.stopped() ? waiting.get(key).poll() : null;
+        if (next == null) {
+          abandoned.addAll(waiting.remove(key));
+        } else {
+          ready.add(next);
+        }
       }
-      forget(lease);
+      forget(leases);
+      dispatch();
+    }
+    giveBack(abandoned);
+  }
+
+  /** Returns unstarted messages to the queue, without waiting. */
+  private void giveBack(List<Lease> leases) {
+    if (!leases.isEmpty()) {
+      Threads.run(
+          () -> {
+            guarded(() -> keeper.giveBack(leases));
+            forget(leases);
+          });
     }
   }
 
-  private void forget(Lease lease) {
+  private void forget(List<Lease> leases) {
     synchronized (signal) {
-      held.remove(lease);
-      if (stream != null && stream.error == null && !signal.stopped()) {
-        stream.grant(1);
-      } else {
+      leases.forEach(held::remove);
+      if (stream == null || stream.error != null || signal.stopped()) {
         signal.wake();
+      } else if (!leases.isEmpty()) {
+        stream.grant(leases.size());
       }
+    }
+  }
+
+  private void guarded(Runnable task) {
+    try {
+      task.run();
+    } catch (RuntimeException | Error failure) {
+      fail(failure);
     }
   }
 

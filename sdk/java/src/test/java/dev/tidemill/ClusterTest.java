@@ -1,5 +1,6 @@
 package dev.tidemill;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
@@ -84,6 +85,69 @@ class ClusterTest {
             });
     assertSame(thrown, assertThrows(CompletionException.class, consumer::await).getCause());
     assertEquals("bad", first("orders", "billing").text());
+  }
+
+  @Test
+  void aBadRecordInAListBecomesADeadLetter() throws InterruptedException {
+    client.createTopic("lines", 1);
+    client.createTopic("lines-dead", 1);
+    for (String value : List.of("a", "bad", "c")) {
+      client.publishAsync("lines", Message.of(value).key("k").header("mine", value));
+    }
+    client.flush();
+    var stored = new LinkedBlockingQueue<String>();
+    Subscription consumer =
+        client.consumeBatches(
+            ConsumeOptions.topics("lines").group("loader").deadLetterTopic("lines-dead"),
+            records -> {
+              if (records.stream().anyMatch(record -> record.text().equals("bad"))) {
+                throw new Job.Reject("cannot parse");
+              }
+              records.forEach(record -> stored.add(record.text()));
+            });
+    assertEquals("ac", stored.take() + stored.take());
+    consumer.stop();
+    consumer.await();
+    try (var reader = client.read(ReadOptions.topic("lines-dead"))) {
+      Received dead = reader.iterator().next();
+      assertEquals("k bad", dead.keyText() + " " + dead.text());
+      var names =
+          List.of("mine", "tidemill-origin-queue", "tidemill-origin-offset", "tidemill-last-error");
+      var values = names.stream().map(name -> new String(dead.header(name), UTF_8));
+      assertEquals(List.of("bad", "loader", "1", "cannot parse"), values.toList());
+    }
+  }
+
+  @Test
+  void atMostOnceNeverRepeatsARecordThatFailed() throws InterruptedException {
+    client.createTopic("pings", 1);
+    List.of("lost", "next").forEach(value -> client.publishAsync("pings", Message.of(value)));
+    client.flush();
+    var options = ConsumeOptions.topics("pings").group("pinger").atMostOnce();
+    Subscription consumer =
+        client.consume(
+            options.onError((record, error, attempt) -> ConsumeOptions.Decision.STOP),
+            record -> {
+              throw new IOException(record.text());
+            });
+    assertEquals(
+        "lost", assertThrows(CompletionException.class, consumer::await).getCause().getMessage());
+    assertEquals("next", first("pings", "pinger").text());
+  }
+
+  @Test
+  void aReaderStartsAtAnOffsetAmongLargeRecords() throws InterruptedException {
+    client.createTopic("large", 2);
+    client.publish("large", Message.of("other").partition(0));
+    for (int i = 0; i < 3; i++) {
+      client.publishAsync("large", Message.of(new byte[600_000 + i]).partition(1));
+    }
+    client.flush();
+    try (var reader = client.read(ReadOptions.topic("large").partition(1).offset(1))) {
+      var records = reader.iterator();
+      assertEquals(600_001, records.next().value().length);
+      assertEquals(600_002, records.next().value().length);
+    }
   }
 
   @Test

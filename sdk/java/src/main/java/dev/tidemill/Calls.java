@@ -1,0 +1,127 @@
+package dev.tidemill;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletionException;
+
+/** Calls a consumer's handler and error callback, and decides what follows a failure. */
+final class Calls {
+  final Notices notices;
+
+  /** The most records in a list, or 0 for a handler of single records. */
+  final int batchSize;
+
+  final long batchWaitMs;
+  final boolean atMostOnce;
+
+  /** Null without a dead-letter topic. */
+  final DeadLetters deadLetters;
+
+  private final Signal signal;
+  private final Tally tally;
+  private final Handler<Received> single;
+  private final Handler<List<Received>> lists;
+  private final ConsumeOptions.ErrorCallback onError;
+  private final int maxAttempts;
+
+  private Calls(
+      Services services,
+      Signal signal,
+      ConsumeOptions options,
+      Handler<Received> single,
+      Handler<List<Received>> lists) {
+    this.signal = signal;
+    this.single = single;
+    this.lists = lists;
+    tally = services.tally();
+    notices = options.notices;
+    onError = options.onError;
+    batchSize = lists == null ? 0 : options.batchSizeOrDefault();
+    batchWaitMs = options.batchWaitMsOrDefault();
+    maxAttempts = options.maxAttemptsOrDefault();
+    atMostOnce = options.atMostOnce;
+    String topic = options.deadLetterTopic;
+    deadLetters =
+        topic == null ? null : new DeadLetters(services, options.request.getGroup(), topic);
+  }
+
+  static Calls ofRecords(
+      Services services, Signal signal, ConsumeOptions options, Handler<Received> handler) {
+    return new Calls(services, signal, options, handler, null);
+  }
+
+  static Calls ofLists(
+      Services services, Signal signal, ConsumeOptions options, Handler<List<Received>> handler) {
+    // A handler may change any list that it gets, for example to sort it.
+    Handler<Received> single = record -> handler.handle(new ArrayList<>(List.of(record)));
+    return new Calls(services, signal, options, single, handler);
+  }
+
+  /**
+   * Returns what the handler has thrown, or null. If the signal is cancelled afterwards, the
+   * handler may not have done its work either way.
+   */
+  Exception call(Received record) {
+    return call(single, record, 1);
+  }
+
+  /** The same for consecutive records, which are several only for a batch handler. */
+  Exception call(List<Received> records) {
+    return records.size() == 1
+        ? call(records.get(0))
+        : call(lists, new ArrayList<>(records), records.size());
+  }
+
+  /** Logs the failure of a list whose records are then passed one by one. */
+  static void logFailedList(List<Received> records, Exception failure) {
+    Log.warn(
+        "the handler failed for %d records from %s, so it gets them one at a time"
+            .formatted(records.size(), records.get(0)),
+        failure);
+  }
+
+  /**
+   * Counts an attempt, and returns whether the error callback skips the record. Otherwise the retry
+   * tells whether it is given up.
+   *
+   * @throws CompletionException if the consumer must stop
+   */
+  boolean skips(Received record, Exception failure, Retry retry) {
+    retry.attempts += retry.attempts < Integer.MAX_VALUE ? 1 : 0;
+    retry.failures++;
+    retry.error = Texts.error(failure);
+    retry.rejected = failure instanceof Job.Reject;
+    ConsumeOptions.Decision decision;
+    try {
+      decision = onError.decide(record, failure, retry.attempts);
+    } catch (RuntimeException thrown) {
+      // It is wrapped, so that it is never taken for a retryable error of the stream.
+      throw new CompletionException(thrown);
+    } finally {
+      Thread.interrupted();
+    }
+    if (decision == ConsumeOptions.Decision.SKIP) {
+      return true;
+    } else if (decision != ConsumeOptions.Decision.RETRY) {
+      throw new CompletionException(failure);
+    }
+    retry.givenUp = deadLetters != null && (retry.rejected || retry.attempts >= maxAttempts);
+    return false;
+  }
+
+  private <T> Exception call(Handler<T> handler, T item, int records) {
+    try {
+      handler.handle(item);
+      if (!signal.cancelled()) {
+        tally.handled.add(records);
+      }
+      return null;
+    } catch (Exception failure) {
+      tally.handlerFailures.increment();
+      return failure;
+    } finally {
+      // A pending interrupt would cancel the next request, or reach the next call.
+      Thread.interrupted();
+    }
+  }
+}

@@ -1,0 +1,344 @@
+package dev.tidemill;
+
+import java.util.ArrayDeque;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.concurrent.ExecutorService;
+import tidemill.v1.ConsumeFailure;
+import tidemill.v1.ConsumeStreamResponse;
+import tidemill.v1.PartitionAction;
+import tidemill.v1.PartitionAssignment;
+
+/**
+ * Gives a consumer's partitions their turns on the handlers' threads. It outlives the streams,
+ * because a handler can. The signal's monitor guards it, and callers must hold that.
+ */
+final class Dispatcher {
+  private final Signal signal;
+  private final String group;
+  private final int concurrency;
+  private final Pauses pauses;
+  private final Calls calls;
+  private final Updates updates;
+  private final Turns turns;
+  // A single handler always runs on the same thread, so it can keep state there.
+  private final ExecutorService onlyThread;
+  private final Map<Long, Assignment> assignments = new HashMap<>();
+  private final Map<TopicPartition, Assignment> bySource = new HashMap<>();
+  // The partitions with a turn or dead letter in progress, perhaps of an assignment that has ended.
+  private final Set<TopicPartition> occupied = new HashSet<>();
+  private final ArrayDeque<Assignment> ready = new ArrayDeque<>();
+  private final TreeSet<Assignment> timers =
+      new TreeSet<>(
+          Comparator.comparing((Assignment waiting) -> waiting.timer)
+              .thenComparingLong(waiting -> waiting.id));
+  // The broker repeats these reports, so only the latest of each partition waits for the callback.
+  private final Map<TopicPartition, ConsumeFailure> unreadable = new LinkedHashMap<>();
+  private final Set<Thread> threads = new HashSet<>();
+  private int runners;
+  private Throwable fatal;
+
+  Dispatcher(Signal signal, ConsumeOptions options, Pauses pauses, Calls calls, Updates updates) {
+    this.signal = signal;
+    this.pauses = pauses;
+    this.calls = calls;
+    this.updates = updates;
+    group = options.request.getGroup();
+    concurrency = options.concurrencyOrDefault();
+    turns = new Turns(signal, calls, updates);
+    onlyThread = concurrency == 1 ? Threads.single() : null;
+  }
+
+  void apply(ConsumeStreamResponse response) {
+    response.getAssignedList().forEach(this::assign);
+    for (var delivery : response.getDeliveriesList()) {
+      Assignment assignment = assignments.get(delivery.getAssignment());
+      if (assignment != null && delivery.getRewinds() >= assignment.rewinds) {
+        assignment.backlog.add(delivery);
+        schedule(assignment);
+      }
+    }
+    for (var commit : response.getCommittedList()) {
+      Assignment assignment = assignments.get(commit.getAssignment());
+      if (assignment != null) {
+        assignment.committed = Math.max(assignment.committed, commit.getOffset());
+      }
+    }
+    for (Assignment assignment : known(response.getRevokedList())) {
+      assignment.revoked = true;
+      schedule(assignment);
+    }
+    for (Assignment assignment : known(response.getLostList())) {
+      Log.warn("lost " + assignment.source + ", so its uncommitted records are delivered again");
+      end(assignment);
+    }
+    for (ConsumeFailure failure : response.getFailuresList()) {
+      unreadable.put(new TopicPartition(failure.getTopic(), failure.getPartition()), failure);
+      startRunner();
+    }
+    // Turns may be waiting for a commit.
+    signal.wake();
+  }
+
+  /** Drops all records, because the stream has ended. Running handlers continue. */
+  void streamEnded() {
+    List.copyOf(assignments.values()).forEach(this::end);
+    ready.clear();
+    unreadable.clear();
+    updates.clear();
+    signal.wake();
+  }
+
+  void pausesChanged() {
+    for (Assignment assignment : List.copyOf(assignments.values())) {
+      boolean paused = paused(assignment.source);
+      if (paused != assignment.paused) {
+        assignment.paused = paused;
+        schedule(assignment);
+      }
+    }
+  }
+
+  /** Returns when the next backoff or wait for a list ends, or null. */
+  Deadline nextTimer() {
+    return timers.isEmpty() ? null : timers.first().timer;
+  }
+
+  void fireTimers() {
+    while (!timers.isEmpty() && nextTimer().passed()) {
+      Assignment assignment = timers.first();
+      setTimer(assignment, null);
+      schedule(assignment);
+    }
+  }
+
+  /** Returns whether no handler, callback or dead letter is in progress. */
+  boolean idle() {
+    return runners == 0 && occupied.isEmpty();
+  }
+
+  /** Waits until it is idle. If the signal is cancelled meanwhile, it interrupts the handlers. */
+  void awaitIdle() {
+    signal.await(Signal.FOREVER_MS, () -> idle() || signal.cancelled());
+    threads.forEach(Thread::interrupt);
+    signal.await(Signal.FOREVER_MS, this::idle);
+  }
+
+  /** Waits for the handlers, and throws the failure that has stopped the consumer, if any. */
+  void close() {
+    awaitIdle();
+    if (onlyThread != null) {
+      onlyThread.shutdown();
+    }
+    if (fatal instanceof Error error) {
+      throw error;
+    } else if (fatal != null) {
+      throw (RuntimeException) fatal;
+    }
+  }
+
+  /** Stops the consumer, which then ends with the first such failure. */
+  void fail(Throwable failure) {
+    if (fatal == null) {
+      fatal = failure;
+    } else if (fatal != failure) {
+      fatal.addSuppressed(failure);
+    }
+    signal.stop();
+  }
+
+  private List<Assignment> known(List<Long> ids) {
+    return ids.stream().filter(assignments::containsKey).map(assignments::get).toList();
+  }
+
+  private boolean paused(TopicPartition source) {
+    return pauses.paused(group, source.topic(), source.partition());
+  }
+
+  private void assign(PartitionAssignment assigned) {
+    if (assigned.getRecreated()) {
+      Notices.recreated(assigned.getTopic());
+    }
+    var source = new TopicPartition(assigned.getTopic(), assigned.getPartition());
+    var assignment = new Assignment(assigned.getId(), source);
+    assignment.paused = paused(source);
+    assignments.put(assignment.id, assignment);
+    bySource.put(source, assignment);
+    schedule(assignment);
+  }
+
+  private void end(Assignment assignment) {
+    assignment.ended = true;
+    assignments.remove(assignment.id);
+    bySource.remove(assignment.source, assignment);
+    setTimer(assignment, null);
+    if (!assignment.busy) {
+      assignment.backlog.clear();
+    }
+  }
+
+  /** Takes the next step for an assignment whose state has changed. */
+  private void schedule(Assignment assignment) {
+    if (assignment.busy || assignment.ended) {
+      return;
+    } else if (assignment.revoked) {
+      updates.act(assignment, PartitionAction.PARTITION_ACTION_RELEASE);
+      end(assignment);
+      return;
+    } else if (assignment.paused) {
+      hold(assignment, PartitionAction.PARTITION_ACTION_PAUSE);
+      return;
+    } else if (assignment.backOff) {
+      hold(assignment, PartitionAction.PARTITION_ACTION_BACK_OFF);
+    }
+    if (signal.stopped()) {
+      return;
+    } else if (assignment.retryAt != null && !assignment.retryAt.passed()) {
+      setTimer(assignment, assignment.retryAt);
+      return;
+    } else if (assignment.held != null) {
+      assignment.held = null;
+      updates.act(assignment, PartitionAction.PARTITION_ACTION_RESUME);
+    }
+    assignment.retryAt = null;
+    enqueue(assignment);
+  }
+
+  /** Drops the assignment's records, and has the broker keep them. */
+  private void hold(Assignment assignment, PartitionAction action) {
+    assignment.backOff = false;
+    if (assignment.held != action) {
+      assignment.held = action;
+      assignment.rewinds++;
+      assignment.backlog.clear();
+      assignment.listDue = null;
+      assignment.deadLetterDue = false;
+      updates.act(assignment, action);
+    }
+  }
+
+  private void enqueue(Assignment assignment) {
+    Backlog backlog = assignment.backlog;
+    if (assignment.queued || occupied.contains(assignment.source)) {
+      return;
+    } else if (assignment.deadLetterDue) {
+      assignment.deadLetterDue = false;
+      begin(assignment);
+      Threads.run(() -> writeDeadLetter(assignment));
+    } else if (!backlog.undecoded() && assignment.listDue != null && !assignment.listDue.passed()) {
+      setTimer(assignment, assignment.listDue);
+    } else if (backlog.undecoded() || backlog.size() > 0) {
+      assignment.queued = true;
+      ready.add(assignment);
+      startRunner();
+    }
+  }
+
+  private void setTimer(Assignment assignment, Deadline due) {
+    if (assignment.timer != null) {
+      timers.remove(assignment);
+    }
+    assignment.timer = due;
+    if (due != null) {
+      timers.add(assignment);
+      signal.wake();
+    }
+  }
+
+  private void startRunner() {
+    if (runners < concurrency && !signal.stopped()) {
+      if (onlyThread == null) {
+        Threads.run(this::runTurns);
+      } else {
+        onlyThread.execute(this::runTurns);
+      }
+      runners++;
+    }
+  }
+
+  private void begin(Assignment assignment) {
+    assignment.busy = true;
+    occupied.add(assignment.source);
+    updates.watch(assignment);
+  }
+
+  private void finish(Assignment assignment) {
+    assignment.busy = false;
+    occupied.remove(assignment.source);
+    if (assignment.ended) {
+      assignment.backlog.clear();
+    }
+    // If it has ended, a later assignment of the partition may have waited for it.
+    Assignment current = bySource.get(assignment.source);
+    if (current != null) {
+      schedule(current);
+    }
+  }
+
+  private void runTurns() {
+    for (Runnable task = nextTask(); task != null; task = nextTask()) {
+      task.run();
+    }
+  }
+
+  /** Returns the calling runner's next task, or null if the runner has ended. */
+  private Runnable nextTask() {
+    synchronized (signal) {
+      threads.add(Thread.currentThread());
+      if (!unreadable.isEmpty() && !signal.stopped()) {
+        List<ConsumeFailure> failures = List.copyOf(unreadable.values());
+        unreadable.clear();
+        return () -> guarded(() -> failures.forEach(calls.notices::unreadable));
+      }
+      while (!ready.isEmpty() && !signal.stopped()) {
+        Assignment assignment = ready.remove();
+        assignment.queued = false;
+        if (assignment.active()) {
+          begin(assignment);
+          return () -> takeTurn(assignment);
+        }
+      }
+      threads.remove(Thread.currentThread());
+      runners--;
+      signal.wake();
+      return null;
+    }
+  }
+
+  private void takeTurn(Assignment assignment) {
+    long before = assignment.processed;
+    guarded(() -> turns.run(assignment));
+    synchronized (signal) {
+      long deliveredTo = assignment.backlog.deliveredTo();
+      // The end of a delivery frees its room in the window, so the broker should learn of it now.
+      if (before <= deliveredTo && deliveredTo <= assignment.processed && assignment.unreported()) {
+        updates.hurry(false);
+      }
+      finish(assignment);
+    }
+  }
+
+  private void writeDeadLetter(Assignment assignment) {
+    guarded(() -> turns.writeDeadLetter(assignment));
+    synchronized (signal) {
+      finish(assignment);
+      signal.wake();
+    }
+  }
+
+  private void guarded(Runnable task) {
+    try {
+      task.run();
+    } catch (RuntimeException | Error failure) {
+      synchronized (signal) {
+        fail(failure);
+      }
+    }
+  }
+}

@@ -1,0 +1,26 @@
+package dev.tidemill;
+
+/** The failures of one record. It outlives the record, which a back-off drops. */
+final class Retry {
+  final long offset;
+  final Backoff backoff = new Backoff();
+
+  /** The failed calls of the handler. */
+  int attempts;
+
+  /** The failed calls of the handler, and the failed attempts to write the dead letter. */
+  long failures;
+
+  /** The text of the handler's last error. */
+  String error;
+
+  /** Whether that error was a rejection. */
+  boolean rejected;
+
+  /** Whether the handler is not called any more, because the record is to be a dead letter. */
+  boolean givenUp;
+
+  Retry(long offset) {
+    this.offset = offset;
+  }
+}

@@ -1,0 +1,228 @@
+package dev.tidemill;
+
+import com.google.protobuf.ByteString;
+import io.grpc.Server;
+import io.grpc.Status;
+import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
+import io.grpc.stub.StreamObserver;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.InetSocketAddress;
+import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicLong;
+import tidemill.v1.AcknowledgeRequest;
+import tidemill.v1.CommitProgressRequest;
+import tidemill.v1.CommitRequest;
+import tidemill.v1.CommitResponse;
+import tidemill.v1.Common;
+import tidemill.v1.ConsumeRequest;
+import tidemill.v1.ConsumeResponse;
+import tidemill.v1.ConsumeStreamRequest;
+import tidemill.v1.ConsumeStreamResponse;
+import tidemill.v1.ConsumedRecord;
+import tidemill.v1.DescribeQueueRequest;
+import tidemill.v1.InitPublisherRequest;
+import tidemill.v1.InitPublisherResponse;
+import tidemill.v1.MessagesGrpc;
+import tidemill.v1.PublishBatchRequest;
+import tidemill.v1.PublishBatchResponse;
+import tidemill.v1.PublishDeadLetterRequest;
+import tidemill.v1.PublishDeadLetterResponse;
+import tidemill.v1.PublishRequest;
+import tidemill.v1.PublishResponse;
+import tidemill.v1.Queue;
+import tidemill.v1.QueuesGrpc;
+import tidemill.v1.ReceiveResponse;
+import tidemill.v1.ReceiveStreamRequest;
+import tidemill.v1.ReleaseRequest;
+import tidemill.v1.SettleResponse;
+
+/** A server on loopback that hands each request to the test, and a client of it. */
+final class FakeBroker implements AutoCloseable {
+  static final String FORBIDDEN_TOPIC = "forbidden";
+
+  final BlockingQueue<InitPublisherRequest> inits = new LinkedBlockingQueue<>();
+  final Requests<PublishBatchRequest, PublishBatchResponse> batches = new Requests<>();
+  final Requests<PublishRequest, PublishResponse> publishes = new Requests<>();
+  final Requests<PublishDeadLetterRequest, PublishDeadLetterResponse> deadLetters =
+      new Requests<>();
+  final BlockingQueue<FakeStream> streams = new LinkedBlockingQueue<>();
+  final Requests<ConsumeRequest, ConsumeResponse> consumes = new Requests<>();
+  final Requests<CommitRequest, CommitResponse> commits = new Requests<>();
+  final BlockingQueue<CommitProgressRequest> progress = new LinkedBlockingQueue<>();
+  final Requests<ReceiveStreamRequest, ReceiveResponse> credits = new Requests<>();
+  final Requests<AcknowledgeRequest, SettleResponse> acknowledgements = new Requests<>();
+  final Requests<ReleaseRequest, SettleResponse> releases = new Requests<>();
+  final Client client;
+  volatile int firstSequence;
+  volatile boolean fifo;
+
+  private final AtomicLong publishers = new AtomicLong();
+  private final Server server;
+
+  /** A request that waits for the test's response. */
+  record Call<Q, R>(Q request, StreamObserver<R> responses) {
+    void reply(R response) {
+      responses.onNext(response);
+      responses.onCompleted();
+    }
+
+    void fail(Status status) {
+      responses.onError(status.asException());
+    }
+  }
+
+  /** The requests of one method, in the order of their arrival. */
+  static final class Requests<Q, R> {
+    private final BlockingQueue<Call<Q, R>> calls = new LinkedBlockingQueue<>();
+
+    Call<Q, R> take() throws InterruptedException {
+      return calls.take();
+    }
+
+    boolean isEmpty() {
+      return calls.isEmpty();
+    }
+
+    private void add(Q request, StreamObserver<R> responses) {
+      calls.add(new Call<>(request, responses));
+    }
+  }
+
+  FakeBroker() {
+    try {
+      server =
+          NettyServerBuilder.forAddress(new InetSocketAddress("127.0.0.1", 0))
+              .maxInboundMessageSize(16 << 20)
+              .directExecutor()
+              .addService(new Messages())
+              .addService(new Queues())
+              .build()
+              .start();
+    } catch (IOException failure) {
+      throw new UncheckedIOException(failure);
+    }
+    var settings = new Settings(Map.of()).closeTimeout(Duration.ofSeconds(30));
+    client = Client.connect(settings.server("127.0.0.1:" + server.getPort()));
+  }
+
+  /** Returns a response of Consume with a token, and records of topic t at consecutive offsets. */
+  static ConsumeResponse response(int partition, long offset, String... values) {
+    var response = ConsumeResponse.newBuilder().setToken(ByteString.copyFromUtf8("token"));
+    for (int i = 0; i < values.length; i++) {
+      var record = ConsumedRecord.newBuilder().setTopic("t").setPartition(partition);
+      response.addRecords(
+          record.setOffset(offset + i).setValue(ByteString.copyFromUtf8(values[i])));
+    }
+    return response.build();
+  }
+
+  /** Refuses ConsumeStream as an older broker does, and returns the Consume that follows. */
+  Call<ConsumeRequest, ConsumeResponse> fallBack() throws InterruptedException {
+    streams.take().fail(Status.UNIMPLEMENTED);
+    return consumes.take();
+  }
+
+  @Override
+  public void close() {
+    try {
+      client.close();
+    } finally {
+      server.shutdownNow();
+    }
+  }
+
+  private final class Messages extends MessagesGrpc.MessagesImplBase {
+    @Override
+    public void initPublisher(InitPublisherRequest r, StreamObserver<InitPublisherResponse> to) {
+      inits.add(r);
+      var call = new Call<>(r, to);
+      if (r.getTopic().equals(FORBIDDEN_TOPIC)) {
+        call.fail(Status.PERMISSION_DENIED);
+        return;
+      }
+      var publisher = Common.Publisher.newBuilder().setId(publishers.incrementAndGet());
+      publisher.setSequence(firstSequence).setPartitions(2);
+      call.reply(InitPublisherResponse.newBuilder().setPublisher(publisher).build());
+    }
+
+    @Override
+    public void publishBatch(PublishBatchRequest r, StreamObserver<PublishBatchResponse> to) {
+      batches.add(r, to);
+    }
+
+    @Override
+    public void publish(PublishRequest r, StreamObserver<PublishResponse> to) {
+      publishes.add(r, to);
+    }
+
+    @Override
+    public void publishDeadLetter(
+        PublishDeadLetterRequest r, StreamObserver<PublishDeadLetterResponse> to) {
+      deadLetters.add(r, to);
+    }
+
+    @Override
+    public StreamObserver<ConsumeStreamRequest> consumeStream(
+        StreamObserver<ConsumeStreamResponse> to) {
+      return new FakeStream(to, streams::add);
+    }
+
+    @Override
+    public void consume(ConsumeRequest r, StreamObserver<ConsumeResponse> to) {
+      consumes.add(r, to);
+    }
+
+    @Override
+    public void commit(CommitRequest r, StreamObserver<CommitResponse> to) {
+      commits.add(r, to);
+    }
+
+    @Override
+    public void commitProgress(CommitProgressRequest r, StreamObserver<CommitResponse> to) {
+      // On a slow machine this can come at any time, so it does not wait for the test.
+      progress.add(r);
+      new Call<>(r, to).reply(CommitResponse.getDefaultInstance());
+    }
+  }
+
+  private final class Queues extends QueuesGrpc.QueuesImplBase {
+    @Override
+    public void describeQueue(DescribeQueueRequest r, StreamObserver<Queue> to) {
+      new Call<>(r, to).reply(Queue.newBuilder().setFifo(fifo).build());
+    }
+
+    @Override
+    public StreamObserver<ReceiveStreamRequest> receiveStream(StreamObserver<ReceiveResponse> to) {
+      return new StreamObserver<>() {
+        @Override
+        public void onNext(ReceiveStreamRequest request) {
+          credits.add(request, to);
+        }
+
+        @Override
+        public void onError(Throwable cancelled) {
+          // That is how a worker ends its stream.
+        }
+
+        @Override
+        public void onCompleted() {
+          to.onCompleted();
+        }
+      };
+    }
+
+    @Override
+    public void acknowledge(AcknowledgeRequest r, StreamObserver<SettleResponse> to) {
+      acknowledgements.add(r, to);
+    }
+
+    @Override
+    public void release(ReleaseRequest r, StreamObserver<SettleResponse> to) {
+      releases.add(r, to);
+    }
+  }
+}

@@ -1,0 +1,156 @@
+package dev.tidemill;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static tidemill.v1.PartitionAction.PARTITION_ACTION_BACK_OFF;
+import static tidemill.v1.PartitionAction.PARTITION_ACTION_RELEASE;
+import static tidemill.v1.PartitionAction.PARTITION_ACTION_RESUME;
+
+import io.grpc.Status;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import tidemill.v1.CommitResponse;
+import tidemill.v1.PublishDeadLetterResponse;
+import tidemill.v1.PublishResponse;
+
+@Timeout(120)
+class ListsAndDeadLettersTest {
+  private final FakeBroker broker = new FakeBroker();
+  private final Client client = broker.client;
+  private final ConsumeOptions options =
+      ConsumeOptions.topics("t")
+          .group("g")
+          .onError((record, error, attempt) -> ConsumeOptions.Decision.RETRY);
+  private final BlockingQueue<String> calls = new LinkedBlockingQueue<>();
+
+  @AfterEach
+  void close() {
+    broker.close();
+  }
+
+  /** Notes the call. It fails for the record "!", and rejects "?". */
+  private void handle(List<Received> records) throws IOException {
+    String text = String.join("", records.stream().map(Received::text).toList());
+    // A handler may do what it likes with its list.
+    records.clear();
+    calls.add(text);
+    if (text.contains("!")) {
+      throw new IOException("broken");
+    } else if (text.contains("?")) {
+      throw new Job.Reject("unknown");
+    }
+  }
+
+  @Test
+  void aListFillsAcrossDeliveriesAndARevocationDoesNotWaitForIt() throws Exception {
+    client.consumeBatches(options.batchSize(3).batchWait(Duration.ofMinutes(1)), this::handle);
+    FakeStream stream = broker.streams.take().assign(2);
+    stream.deliver(0, 0, "a", "b");
+    stream.deliver(1, 0, "x", "y", "z");
+    assertEquals("xyz", calls.take());
+    stream.deliver(0, 2, "c", "d");
+    assertEquals("abc", calls.take());
+    stream.revoke(0);
+    assertEquals(3, stream.awaitAction(0, PARTITION_ACTION_RELEASE).getProcessed());
+    assertNull(calls.poll());
+  }
+
+  @Test
+  void aShortListIsPassedAfterTheWait() throws Exception {
+    client.consumeBatches(options, this::handle);
+    FakeStream stream = broker.streams.take().assign(1);
+    stream.deliver(0, 0, "a", "b");
+    stream.awaitProcessed(0, 2);
+    assertEquals(List.of("ab"), List.copyOf(calls));
+  }
+
+  @Test
+  void onlyTheBadRecordOfAListBecomesADeadLetter() throws Exception {
+    client.consumeBatches(
+        options.batchSize(3).deadLetterTopic("dead").maxAttempts(2), this::handle);
+    FakeStream stream = broker.streams.take().assign(2);
+    stream.deliver(0, 0, "a", "!", "b", "c", "d", "e");
+    var call = broker.deadLetters.take();
+    assertEquals(new TopicPartition("t", 0).at(1), call.request().getRecord());
+    assertEquals(2, call.request().getAttempts());
+    assertFalse(call.request().getRejected());
+    stream.deliver(1, 0, "x", "y", "z");
+    stream.awaitProcessed(1, 3);
+    assertEquals(1, stream.processed(0));
+    call.reply(PublishDeadLetterResponse.getDefaultInstance());
+    stream.awaitProcessed(0, 6);
+    assertEquals(List.of("a!b", "a", "!", "!", "xyz", "b", "cde"), List.copyOf(calls));
+    assertEquals(new Counters(0, 0, 8, 3, 1, 0), client.counters());
+  }
+
+  @Test
+  void aDeadLetterOutlivesABackOffWithoutAnotherCall() throws Exception {
+    client.consumeBatches(options.batchSize(1).deadLetterTopic("dead"), this::handle);
+    FakeStream stream = broker.streams.take().assign(1);
+    stream.deliver(0, 0, "?");
+    for (int i = 0; i < 4; i++) {
+      broker.deadLetters.take().fail(Status.PERMISSION_DENIED);
+    }
+    stream.awaitAction(0, PARTITION_ACTION_BACK_OFF);
+    assertTrue(stream.updates(0).stream().anyMatch(update -> update.getFailing()));
+    stream.awaitAction(0, PARTITION_ACTION_RESUME);
+    stream.deliver(FakeStream.delivery(0, 0, "?").setRewinds(1));
+    var call = broker.deadLetters.take();
+    assertTrue(call.request().getRejected());
+    assertEquals("unknown", call.request().getError());
+    stream.revoke(0);
+    call.reply(PublishDeadLetterResponse.newBuilder().setGone(true).build());
+    assertEquals(1, stream.awaitAction(0, PARTITION_ACTION_RELEASE).getProcessed());
+    assertEquals(List.of("?"), List.copyOf(calls));
+    assertEquals(0, client.counters().deadLetters());
+  }
+
+  @Test
+  void aForbiddenDeadLetterTopicFailsAtTheStart() {
+    Subscription consumer =
+        client.consumeBatches(options.deadLetterTopic(FakeBroker.FORBIDDEN_TOPIC), this::handle);
+    assertEquals(
+        "PERMISSION_DENIED", assertThrows(TidemillException.class, consumer::await).code());
+    assertTrue(broker.streams.isEmpty());
+  }
+
+  @Test
+  void onAnOlderBrokerTheLibraryCopiesTheRecordItself() throws Exception {
+    client.consumeBatches(options.deadLetterTopic("dead"), this::handle);
+    var response = FakeBroker.response(0, 4, "a", "?").toBuilder();
+    response
+        .getRecordsBuilder(1)
+        .addHeaders(Message.textHeader("tidemill-ttl-ms", "1"))
+        .addHeaders(Message.textHeader("mine", "kept"));
+    broker
+        .fallBack()
+        .responses()
+        .onNext(response.mergeFrom(FakeBroker.response(1, 0, "x", "y")).build());
+    broker.deadLetters.take().fail(Status.UNIMPLEMENTED);
+    var copy = broker.publishes.take();
+    var headers = copy.request().getRecords(0).getHeadersList().stream();
+    assertEquals(
+        List.of(
+            "mine=kept",
+            "tidemill-origin-queue=g",
+            "tidemill-origin-topic=t",
+            "tidemill-origin-partition=0",
+            "tidemill-origin-offset=5",
+            "tidemill-deliveries=1",
+            "tidemill-dead-letter-reason=rejected",
+            "tidemill-last-error=unknown"),
+        headers.map(header -> header.getKey() + "=" + header.getValue().toStringUtf8()).toList());
+    copy.reply(PublishResponse.getDefaultInstance());
+    broker.commits.take().reply(CommitResponse.getDefaultInstance());
+    assertEquals(List.of("a?", "a", "?", "xy"), List.copyOf(calls));
+  }
+}

@@ -1,0 +1,67 @@
+package dev.tidemill;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
+
+@Timeout(120)
+class OptionsTest {
+  private final FakeBroker broker = new FakeBroker();
+  private final Client client = broker.client;
+
+  @AfterEach
+  void close() {
+    broker.close();
+  }
+
+  private static ConsumeOptions options() {
+    return ConsumeOptions.topics("t").group("g");
+  }
+
+  private static void assertInvalid(String field, Executable call) {
+    String message = assertThrows(IllegalArgumentException.class, call).getMessage();
+    assertTrue(message.contains(field), message);
+  }
+
+  @Test
+  void valuesOutOfRangeNameTheirOption() {
+    assertInvalid("concurrency", () -> options().concurrency(10_001));
+    assertInvalid("batchSize", () -> options().batchSize(0));
+    assertInvalid("batchWait", () -> options().batchWait(Duration.ofSeconds(61)));
+    assertInvalid("maxAttempts", () -> options().maxAttempts(0));
+    assertInvalid("prefetch", () -> WorkOptions.queue("q").prefetch(-1));
+    assertInvalid("partitions", () -> QueueOptions.queue("q").partitions(0));
+    assertInvalid("partition", () -> client.pause("g", "t", -1));
+  }
+
+  @Test
+  void contradictionsAreRefusedAtTheCall() {
+    Handler<Received> none = record -> {};
+    assertInvalid("batchSize", () -> client.consume(options().batchSize(1), none));
+    assertInvalid("maxAttempts", () -> client.consume(options().maxAttempts(1), none));
+    assertInvalid("deadLetterTopic", () -> client.consume(options().deadLetterTopic("t"), none));
+    assertInvalid(
+        "deadLetterTopic",
+        () -> client.consume(ConsumeOptions.pattern("t.*").group("g").deadLetterTopic("t2"), none));
+    assertInvalid(
+        "atMostOnce", () -> client.consume(options().deadLetterTopic("d").atMostOnce(), none));
+    assertInvalid(
+        "concurrency", () -> client.transform(options().concurrency(1), "id", record -> List.of()));
+    assertInvalid("partition", () -> client.read(ReadOptions.topic("t").offset(1)));
+  }
+
+  @Test
+  void textsAreValidUnicodeAndCutBetweenCharacters() {
+    assertEquals("€".repeat(341), Texts.error(new Job.Reject("€".repeat(2000))));
+    assertEquals("a?", Texts.error(new Job.Reject("a" + Character.MIN_HIGH_SURROGATE)));
+    assertEquals(128, Texts.name("n".repeat(200)).length());
+    assertTrue(Texts.name(null).endsWith("-" + ProcessHandle.current().pid()));
+  }
+}
