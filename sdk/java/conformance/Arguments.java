@@ -5,6 +5,9 @@ import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.Consumer;
+import java.util.function.IntConsumer;
+import java.util.function.LongConsumer;
 
 /** A JSON object in which null and absent fields mean the same. */
 record Arguments(JsonObject fields) {
@@ -35,6 +38,33 @@ record Arguments(JsonObject fields) {
 
   int number(String name, int fallback) {
     return has(name) ? fields.get(name).getAsInt() : fallback;
+  }
+
+  /** Returns no numbers if the field is absent. */
+  int[] numbers(String name) {
+    return has(name)
+        ? fields.getAsJsonArray(name).asList().stream().mapToInt(JsonElement::getAsInt).toArray()
+        : new int[0];
+  }
+
+  void ifText(String name, Consumer<String> action) {
+    if (has(name)) {
+      action.accept(text(name));
+    }
+  }
+
+  void ifNumber(String name, IntConsumer action) {
+    ifText(name, text -> action.accept(Integer.parseInt(text)));
+  }
+
+  void ifLong(String name, LongConsumer action) {
+    ifText(name, text -> action.accept(Long.parseLong(text)));
+  }
+
+  void ifFlag(String name, Runnable action) {
+    if (flag(name)) {
+      action.run();
+    }
   }
 
   boolean flag(String name) {

@@ -2,7 +2,9 @@ package conformance;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.gson.JsonArray;
 import com.google.gson.JsonObject;
+import dev.tidemill.Counters;
 import dev.tidemill.Delivery;
 import dev.tidemill.Job;
 import dev.tidemill.Received;
@@ -36,13 +38,35 @@ final class Event {
     return with("code", error.code()).with("subcode", error.subcode());
   }
 
+  Event with(Counters counters) {
+    with("published", counters.published()).with("publish_failures", counters.publishFailures());
+    with("handled", counters.handled()).with("handler_failures", counters.handlerFailures());
+    return with("dead_letters", counters.deadLetters()).with("reconnects", counters.reconnects());
+  }
+
   Event with(Received record) {
-    with("topic", record.topic()).with("partition", record.partition());
-    return with("offset", record.offset()).withValue(record);
+    return withPlace(record).withValue(record);
   }
 
   Event with(Job job) {
     return with("id", job.id()).with("deliveries", job.deliveries()).withValue(job);
+  }
+
+  Event withPlace(Received record) {
+    with("topic", record.topic()).with("partition", record.partition());
+    return with("offset", record.offset());
+  }
+
+  Event withHeaders(Received record) {
+    var headers = new JsonArray();
+    for (var header : record.proto().getHeadersList()) {
+      var pair = new JsonArray();
+      pair.add(header.getKey());
+      pair.add(header.hasValue() ? header.getValue().toStringUtf8() : null);
+      headers.add(pair);
+    }
+    fields.add("headers", headers);
+    return this;
   }
 
   void print() {

@@ -41,6 +41,12 @@ public final class Main {
 
   private static void exit(Roles roles, int code) {
     roles.close();
-    Runtime.getRuntime().halt(code);
+    // The main thread and the hook can both get here, and only the first reports.
+    synchronized (Main.class) {
+      if (code == 0) {
+        roles.reportCounters();
+      }
+      Runtime.getRuntime().halt(code);
+    }
   }
 }

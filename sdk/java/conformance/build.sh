@@ -16,9 +16,9 @@ javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -proc:none -encoding UTF-8 -c
 cat >"$dir/run" <<'END'
 #!/usr/bin/env bash
 dir=$(dirname "${BASH_SOURCE[0]}")
-# Only the benchmark runs long enough to gain from the optimizing compiler.
+# Only the benchmarks run long enough to gain from the optimizing compiler.
 options=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
-[[ ${1:-} =~ \"role\"[[:space:]]*:[[:space:]]*\"bench\" ]] && options=()
+[[ ${1:-} =~ \"role\"[[:space:]]*:[[:space:]]*\"bench(_work)?\" ]] && options=()
 exec java "${options[@]}" -XX:-UsePerfData -cp "$dir/classes:$dir/lib/*" conformance.Main "$@"
 END
 chmod +x "$dir/run"
