@@ -10,8 +10,8 @@ from support import TIMEOUT, shared_cluster
 
 import tidemill
 
-# With its overhead, a record counts exactly 1 MiB.
-MIB = bytes((1 << 20) - 256)
+# With its encoding and overhead, a record counts exactly 1 MiB.
+MIB = bytes((1 << 20) - 136)
 
 
 class ClosingTest(unittest.TestCase):

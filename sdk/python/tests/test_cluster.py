@@ -102,8 +102,33 @@ class BlockingTest(unittest.TestCase):
             self.client.consume("once", group="once-g", handler=lambda record: int(record.value), **options)
         self.assertEqual(self.take("once", 1, at_most_once=True), [b"3"])
 
+    def test_lists_pass_a_bad_record_to_the_dead_letter_topic(self):
+        self.client.create_topic("lists", partitions=2)
+        self.client.create_topic("lists-dead")
+        for number in range(20):
+            value = b"bad" if number == 7 else b"%d" % number
+            self.client.publish_async("lists", value, partition=number % 2, headers={"trace": b"t"})
+        self.client.flush()
+        stored, stop = [], tidemill.Stop()
+
+        def store(records):
+            stored.extend([int(record.value) for record in records])
+            if len(stored) == 19:
+                stop.set()
+
+        options = {"concurrency": 2, "dead_letter_topic": "lists-dead", "max_attempts": 2, "stop": stop}
+        self.client.consume_batches("lists", group="lists-g", handler=store, **options)
+        self.assertEqual(sorted(stored), [number for number in range(20) if number != 7])
+        letter = next(self.client.read("lists-dead"))
+        names = "origin-queue", "origin-partition", "origin-offset", "deliveries", "dead-letter-reason"
+        origin = [letter.header(f"tidemill-{name}") for name in names]
+        self.assertEqual(origin, [b"lists-g", b"1", b"3", b"2", b"max-deliveries"])
+        self.assertEqual((letter.value, letter.header("trace")), (b"bad", b"t"))
+        self.assertEqual(next(self.client.read("lists", partition=1, offset=4)).value, b"9")
+        self.assertEqual(self.client.counters()[:3], (20, 0, 19))
+
     def test_a_fifo_key_keeps_its_order_after_a_failure(self):
-        self.client.create_queue("fifo", fifo=True, settings={"queue.lease.ms": "600000"})
+        self.client.create_queue("fifo", fifo=True, partitions=2, settings={"queue.lease.ms": "600000"})
         for body in (b"0", b"1", b"2"):
             self.client.send("fifo", body, key=b"key")
         seen = []
@@ -117,8 +142,8 @@ class BlockingTest(unittest.TestCase):
 
         self.client.work("fifo", handler=handle, concurrency=3)
         self.assertEqual(seen, [(b"0", 1), (b"0", 2), (b"1", 1), (b"2", 1)])
-        counts = QueuesStub(self.client.channel).DescribeQueue(DescribeQueueRequest(name="fifo")).counts
-        self.assertEqual(counts.acknowledged, 3)
+        queue = QueuesStub(self.client.channel).DescribeQueue(DescribeQueueRequest(name="fifo"))
+        self.assertEqual((queue.counts.acknowledged, queue.partitions), (3, 2))
 
 
 class AsyncioTest(unittest.TestCase):

@@ -6,23 +6,37 @@ tests, and `tidemill.v1` has the generated stubs. Retries and failures are logge
 
 from . import aio
 from ._blocking import Client, connect
+from ._counters import Counters
 from ._errors import Error, Reject, Retry
-from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
+from ._options import (
+    BatchOptions,
+    ConnectOptions,
+    ConsumeOptions,
+    HandlerOptions,
+    PublishOptions,
+    ReadOptions,
+    SendOptions,
+    WorkOptions,
+)
 from ._records import Action, Gap, Headers, Message, Output, Published, Record, Unreadable
 from ._stop import Stop
 
 __all__ = [
     "Action",
+    "BatchOptions",
     "Client",
     "ConnectOptions",
     "ConsumeOptions",
+    "Counters",
     "Error",
     "Gap",
+    "HandlerOptions",
     "Headers",
     "Message",
     "Output",
     "PublishOptions",
     "Published",
+    "ReadOptions",
     "Record",
     "Reject",
     "Retry",

@@ -2,23 +2,40 @@
 
 import inspect
 import signal
-from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import Future
+from collections.abc import Callable, Generator, Iterable, Mapping
+from concurrent.futures import Future, wait
 from functools import partial
+from typing import Any
 
 import grpc
 from typing_extensions import Self, Unpack
 
-from ._consumer import Consumer, Topics
+from ._consumer import Consumer, Handler, Topics
 from ._core import Core
 from ._cores import Cores
-from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
-from ._outbox import Outgoing
+from ._counters import Counters
+from ._dispatcher import consume
+from ._encoding import Outgoing
+from ._handling import take_handling
+from ._options import (
+    BatchOptions,
+    ConnectOptions,
+    ConsumeOptions,
+    HandlerOptions,
+    PublishOptions,
+    ReadOptions,
+    SendOptions,
+    WorkOptions,
+)
+from ._outbox import Admission
 from ._pool import Pool
+from ._reader import Reader
 from ._records import Bytes, Message, Output, Published, Record
 from ._results import BlockingResult, ThreadReporter
+from ._runtime import Runtime
 from ._signals import stop_on_signals
-from ._threads import CallingThread
+from ._stop import Stop
+from ._threads import CallingThread, call_blocking
 from ._transform import Transformer
 from ._transport.blocking import Channel
 from ._worker import Worker
@@ -48,7 +65,7 @@ class Client:
         """
         core = self._cores.get()
         core.runtime.refuse_waiting()
-        return _add(core, core.outbox.record(topic, value, **options), exposed=False).result()
+        return _add(core, self._cores.encoder.record(topic, value, **options))._hidden().result()
 
     def publish_async(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Future[Published]:
         """Like `publish`, but wait only while the client has no room. Records keep the order of the calls.
@@ -56,19 +73,17 @@ class Client:
         The future cannot be cancelled. Callbacks run in order in one thread of the library, so a slow one delays other
         records and `close`. They may call a stub on `channel`, but no method of the client that waits.
         """
-        core = self._cores.get()
-        return _add(core, core.outbox.record(topic, value, **options))
+        return _add(self._cores.get(), self._cores.encoder.record(topic, value, **options))
 
     def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable. It fails like `publish`."""
         core = self._cores.get()
         core.runtime.refuse_waiting()
-        return _add(core, core.outbox.message(queue, body, **options), exposed=False).result()
+        return _add(core, self._cores.encoder.message(queue, body, **options))._hidden().result()
 
     def send_async(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Future[Published]:
         """Like `send`, but return a future as `publish_async` does."""
-        core = self._cores.get()
-        return _add(core, core.outbox.message(queue, body, **options))
+        return _add(self._cores.get(), self._cores.encoder.message(queue, body, **options))
 
     def flush(self) -> None:
         """Wait until all earlier records and messages have their results. Only their futures raise failures."""
@@ -76,25 +91,47 @@ class Client:
         core.runtime.submit(core.outbox.flush()).result()
 
     def consume(
-        self,
-        topics: Topics,
-        *,
-        group: str,
-        handler: Callable[[Record], object],
-        at_most_once: bool = False,
-        **options: Unpack[ConsumeOptions],
+        self, topics: Topics, *, group: str, handler: Callable[[Record], object], **options: Unpack[HandlerOptions]
     ) -> None:
-        """Call `handler` in this thread for one record at a time, and commit after it, until the consumer is stopped.
+        """Call `handler` for each record, in order within its partition, and commit after it, until it is stopped.
 
-        `topics` is a name, several names, or a compiled pattern that whole names must match. A handler that raises is
-        called again with the same record, unless `on_error` decides otherwise. With `at_most_once`, each record is
-        committed before its handler runs, and is never retried. Raises Error if no retry can help.
+        `topics` is a name, several names, or a compiled pattern that whole names must match. The handler runs in this
+        thread, or with a `concurrency` above 1 in that many others. If it raises, it gets the same record again while
+        other partitions continue, unless `on_error` or a `dead_letter_topic` decides otherwise. Raises Error if no
+        retry can help, or if the last commit fails.
         """
-        core = self._cores.get()
-        thread = CallingThread(core.runtime)
-        consumer = Consumer(core.connection, thread, topics, group, **options)
-        work = partial(consumer.run, _blocking(handler), at_most_once)
-        thread.serve(partial(core.run, work, consumer.stop), core.note_interruption)
+        self._consume(topics, group, handler, dict(options), lists=False)
+
+    def consume_batches(
+        self, topics: Topics, *, group: str, handler: Callable[[list[Record]], object], **options: Unpack[BatchOptions]
+    ) -> None:
+        """Like `consume`, but `handler` gets a list of up to `batch_size` consecutive records of one partition.
+
+        If it raises, it gets each of those records again in a list of its own, so that only a bad one is retried or
+        becomes a dead letter. It should therefore store a list atomically or idempotently.
+        """
+        self._consume(topics, group, handler, dict(options), lists=True)
+
+    def _consume(self, topics: Topics, group: str, handler: Handler, options: dict[str, Any], *, lists: bool) -> None:
+        core, handling = self._cores.get(), take_handling(options, lists=lists)
+        thread, pool = CallingThread(core.runtime), Pool(core.runtime)
+        caller = pool if handling.concurrency > 1 else thread
+        consumer = Consumer(core.connection, caller, topics, group, handling, self._cores.pauses(group), **options)
+        work = partial(consume, consumer, _blocking(handler))
+        try:
+            thread.serve(partial(core.run, work, consumer.stop), core.note_interruption)
+        finally:
+            pool.close(wait=not core.abandoned_handlers)
+
+    def read(self, topic: str, **options: Unpack[ReadOptions]) -> Generator[Record, None, None]:
+        """Return a generator of a topic's records, without a group. Each partition's records are in order.
+
+        It continues after failures without repeating a record. It ends with `until_end`, `stop` or `close`, and closing
+        the generator cancels its stream. It raises Error if no retry can help.
+        """
+        self._cores.refuse_closed()
+        core, stop = self._cores.get(), self._cores.stop
+        return _read(core.runtime, Reader(core.connection, stop, topic, **options), stop)
 
     def transform(
         self,
@@ -113,7 +150,7 @@ class Client:
         core = self._cores.get()
         thread = CallingThread(core.runtime)
         consumer = Consumer(core.connection, thread, topics, group, **options)
-        transformer = Transformer(consumer, core.outbox, transactional_id, _blocking(handler))
+        transformer = Transformer(consumer, self._cores.encoder, transactional_id, _blocking(handler))
         thread.serve(partial(core.run, transformer.run, consumer.stop), core.note_interruption)
 
     def work(
@@ -126,8 +163,8 @@ class Client:
         handler should watch `message.cancelled`. Raises Error if no retry can help.
         """
         core = self._cores.get()
-        pool = Pool(core.runtime, _blocking(handler))
-        worker = Worker(core.connection, queue, pool.run, concurrency, **options)
+        pool = Pool(core.runtime)
+        worker = Worker(core.connection, queue, partial(pool.call, _blocking(handler)), concurrency, **options)
         try:
             CallingThread(core.runtime).serve(partial(core.run, worker.run, worker.stop), core.note_interruption)
         finally:
@@ -145,11 +182,17 @@ class Client:
         core.runtime.submit(core.create_topic(name, partitions, config, keep_existing)).result()
 
     def create_queue(
-        self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None, keep_existing: bool = False
+        self,
+        name: str,
+        *,
+        fifo: bool = False,
+        partitions: int = 1,
+        settings: Mapping[str, str] | None = None,
+        keep_existing: bool = False,
     ) -> None:
         """Like `create_topic`, with settings such as "queue.lease.ms". An existing queue must agree on `fifo`."""
         core = self._cores.get()
-        core.runtime.submit(core.create_queue(name, fifo, settings, keep_existing)).result()
+        core.runtime.submit(core.create_queue(name, fifo, partitions, settings, keep_existing)).result()
 
     @property
     def channel(self) -> grpc.Channel:
@@ -160,8 +203,24 @@ class Client:
         self._cores.refuse_closed()
         return self._channel
 
+    def pause(self, group: str, topic: str, *partitions: int) -> None:
+        """Start no further handler for these partitions, or for the whole topic, until `resume`.
+
+        It applies to this client's present and future consumers in the group. It does not wait, so a handler can call
+        it. The records stay on the broker, and the partitions stay with their member.
+        """
+        self._cores.pauses(group).set(topic, partitions, True)
+
+    def resume(self, group: str, topic: str, *partitions: int) -> None:
+        """Undo `pause`. For each partition, the last call that covers it counts."""
+        self._cores.pauses(group).set(topic, partitions, False)
+
+    def counters(self) -> Counters:
+        """Return this process's totals since the client was created. It never waits, and works after closing."""
+        return self._cores.counters()
+
     def stop(self) -> None:
-        """Ask all present and future consumers and workers to finish their running handlers and return.
+        """Ask all present and future consumers, workers and readers to finish their running handlers and return.
 
         It does not wait, so handlers and signal handlers can call it. Publishing still works, for as long as the
         program likes, so this does not start the `close_timeout`.
@@ -197,13 +256,30 @@ class Client:
         self.close()
 
 
-def _add(core: Core, outgoing: Outgoing, *, exposed: bool = True) -> Future[Published]:
-    result = BlockingResult()
-    result.runtime, result.exposed = core.runtime, exposed
-    result.set_running_or_notify_cancel()
-    if admission := core.outbox.add(outgoing, result):
-        admission.result()
-    return result
+def _add(core: Core, outgoing: Outgoing) -> BlockingResult:
+    result = core.outbox.add(outgoing)
+    future: BlockingResult = result.result() if type(result) is Admission else result
+    return future
+
+
+def _read(runtime: Runtime, reader: Reader, stop: Stop) -> Generator[Record, None, None]:
+    try:
+        while True:
+            pending = runtime.submit(reader.next())
+            # Python runs a signal handler only when the main thread wakes up.
+            while not pending.done():
+                wait([pending], 0.5)
+            if (item := pending.result()) is None:
+                return
+            if not isinstance(item, list):
+                call_blocking(reader.notify, item)
+                continue
+            for record in item:
+                if stop.is_set():
+                    return
+                yield record
+    finally:
+        runtime.soon(reader.close)
 
 
 def _blocking(handler: Callable[..., object]) -> Callable[..., object]:

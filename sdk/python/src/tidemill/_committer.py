@@ -3,16 +3,14 @@
 import asyncio
 import time
 
-from ._connection import REQUEST_TIMEOUT, Connection
+from ._connection import LAST_COMMIT_TIMEOUT, REQUEST_TIMEOUT, Connection
 from ._errors import Error
-from ._retry import is_renewal, log, retry
+from ._retry import is_renewal, retry, warn_of_last_commit
 from ._stop import cancel, wait_for_event
 from ._stream import Batch, Stream
 from .v1.messages_pb2 import CommitProgressRequest, CommitRequest
 
 PROGRESS_INTERVAL = 1.0
-# Half of the time that Kubernetes gives a pod to stop.
-LAST_COMMIT_TIMEOUT = 15.0
 
 
 async def commit(connection: Connection, batch: Batch, handled: int, timeout: float = REQUEST_TIMEOUT) -> Error | None:
@@ -60,7 +58,7 @@ class Committer:
         except Error as error:
             # The broker renews a stream when it has all commits, even if the response to the last is still on its way.
             if not is_renewal(self._stream.error):
-                log.warning("the last commit failed, so some records will be delivered again: %s", error)
+                warn_of_last_commit(error)
 
     async def _run(self) -> None:
         try:

@@ -5,6 +5,7 @@ from typing import TypeVar
 
 import grpc
 
+from ._counters import Tally
 from ._credentials import Credentials
 from ._errors import Closed, Error
 from ._runtime import Runtime
@@ -19,6 +20,8 @@ from .v1.transactions_pb2_grpc import TransactionsStub
 T = TypeVar("T")
 
 REQUEST_TIMEOUT = 30.0
+# Half of the time that Kubernetes gives a pod to stop.
+LAST_COMMIT_TIMEOUT = 15.0
 
 
 class Stubs:
@@ -36,6 +39,7 @@ class Connection:
 
     def __init__(self, runtime: Runtime, settings: Settings, credentials: Credentials) -> None:
         self._credentials = credentials
+        self.tally = Tally()
         self.transport = transport = Transport(runtime, settings, credentials)
         self._stubs = Stubs(Channel(lambda: transport))
 

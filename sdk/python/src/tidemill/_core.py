@@ -9,6 +9,7 @@ from typing import Any
 
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from ._errors import Closed, Error
+from ._options import MAX_PARTITION, check_range
 from ._outbox import Outbox
 from ._results import Reporter
 from ._retry import log, retry
@@ -123,9 +124,12 @@ class Core:
         request = CreateTopicRequest(name=name, partitions=partitions, config=config, **_if_exists(keep))
         await self._create(lambda s: s.admin.CreateTopic(request, timeout=REQUEST_TIMEOUT))
 
-    async def create_queue(self, name: str, fifo: bool, settings: Mapping[str, str] | None, keep: bool) -> None:
+    async def create_queue(
+        self, name: str, fifo: bool, partitions: int, settings: Mapping[str, str] | None, keep: bool
+    ) -> None:
         """Create a queue unless it exists."""
-        request = CreateQueueRequest(name=name, fifo=fifo, settings=settings, **_if_exists(keep))
+        check_range("partitions", partitions, 1, MAX_PARTITION)
+        request = CreateQueueRequest(name=name, fifo=fifo, partitions=partitions, settings=settings, **_if_exists(keep))
         await self._create(lambda s: s.queues.CreateQueue(request, timeout=REQUEST_TIMEOUT))
 
     async def _create(self, send: Callable[[Stubs], Awaitable[object]]) -> None:

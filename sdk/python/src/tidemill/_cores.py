@@ -5,11 +5,14 @@ from typing import Any
 
 from ._connection import Connection
 from ._core import Core
+from ._counters import Counters
 from ._credentials import Credentials
+from ._encoding import Encoder
 from ._errors import Closed
 from ._exit import flush_at_exit
 from ._options import milliseconds
 from ._outbox import Outbox
+from ._pauses import Pauses
 from ._results import Reporter
 from ._runtime import Runtime, current, started
 from ._settings import resolve
@@ -33,12 +36,13 @@ class Cores:
         if not 0 < delivery_timeout <= 86_400:
             raise ValueError(f"invalid delivery_timeout {delivery_timeout}: it must be above 0 and at most a day")
         milliseconds("close_timeout", close_timeout)
-        self._reporter, self._traceparent = reporter, traceparent
+        self._reporter, self.encoder = reporter, Encoder(traceparent)
         self._delivery_timeout, self._close_timeout = delivery_timeout, close_timeout
         self._settings, self._origin = resolve(server, security), current()
         with self._origin.delaying_forks():
             self._credentials = Credentials(self._settings)
         self.stop = Stop()
+        self._pauses: dict[str, Pauses] = {}
         self._closing = False
         self._cores: dict[Runtime | None, Core] = {}
         self.get()
@@ -50,6 +54,17 @@ class Cores:
     def transport(self) -> Transport:
         """Return this process's transport."""
         return self.get().connection.transport
+
+    def pauses(self, group: str) -> Pauses:
+        """Return the paused partitions of a group."""
+        if not isinstance(group, str) or not group:
+            raise ValueError(f"invalid group {group!r}: it must be a name, and must not be empty")
+        return self._pauses.setdefault(group, Pauses())
+
+    def counters(self) -> Counters:
+        """Return this process's totals, without starting anything."""
+        core = self._cores.get(started())
+        return core.connection.tally.read() if core else Counters()
 
     def refuse_closed(self) -> None:
         """Raise an error if the client has disconnected."""
@@ -85,6 +100,6 @@ class Cores:
             raise Closed("the client is closed, in this process or before it was forked")
         connection = Connection(runtime, self._settings, self._credentials)
         reporter = self._reporter(runtime)
-        outbox = Outbox(runtime, connection, reporter, self._delivery_timeout, self._traceparent)
+        outbox = Outbox(runtime, connection, reporter, self._delivery_timeout)
         flush_at_exit(runtime, outbox)
         return Core(runtime, connection, outbox, reporter, self.stop, self._close_timeout)

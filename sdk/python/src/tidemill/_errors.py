@@ -12,6 +12,7 @@ _IN_DOUBT = {"OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "
 # gRPC reports a broken connection or a reset stream with any of these statuses.
 _TRANSPORT = {"UNAVAILABLE", "CANCELLED", "UNKNOWN", "INTERNAL", "ABORTED", "RESOURCE_EXHAUSTED"}
 _RENAMED = {"UNIMPLEMENTED": "UNSUPPORTED", "OUT_OF_RANGE": "MESSAGE_TOO_LARGE"}
+MAX_ERROR_BYTES = 1024
 _OLD_BROKER = "the broker does not know this method; this library needs brokers of version 0.4.0 or later"
 
 
@@ -90,6 +91,11 @@ class Error(Exception):
         return own
 
 
+def is_unimplemented(error: Error | None) -> bool:
+    """Return whether the broker is too old for the method, so that the request has had no effect."""
+    return error is not None and error.status is grpc.StatusCode.UNIMPLEMENTED
+
+
 def _details(failure: grpc.RpcError) -> Any:
     trailers: Any = failure.trailing_metadata() or ()
     encoded = next((value for key, value in trailers if key == "grpc-status-details-bin"), b"")
@@ -122,4 +128,21 @@ def _without_constructor(kind: type[Exception], arguments: tuple[object, ...]) -
 
 
 class Reject(Exception):
-    """Raise this in a worker's handler to make the message a dead letter at once, with this text as its error."""
+    """Raise this in a handler to make its message or record a dead letter at once, with this text as its error.
+
+    For a consumer without a `dead_letter_topic`, it is an ordinary failure.
+    """
+
+
+def describe(failure: BaseException) -> str:
+    """Return the text of a handler's failure for the broker."""
+    try:
+        text = str(failure) if isinstance(failure, Reject | Retry) else f"{type(failure).__name__}: {failure}"
+    except Exception as error:
+        text = f"{type(failure).__name__}, whose __str__ raised {type(error).__name__}"
+    return clip(text, MAX_ERROR_BYTES)
+
+
+def clip(text: str, limit: int) -> str:
+    """Return the start of a text that is valid UTF-8 of at most `limit` bytes."""
+    return text[:limit].encode(errors="replace")[:limit].decode(errors="ignore")

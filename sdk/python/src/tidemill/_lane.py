@@ -1,173 +1,246 @@
-"""Delivers the records for one topic, named partition or queue, with one request in flight."""
+"""Delivers the records for one topic, named partition or queue, in order and with retries that write nothing twice."""
 
 import asyncio
-import concurrent.futures
 import time
-from collections.abc import Callable, Sequence
+from bisect import bisect_left
+from collections import deque
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple, TypeAlias
 
 import grpc
 
+from ._backlog import MAX_REQUEST_RECORDS, Backlog, Batch
 from ._connection import Connection
-from ._errors import Error
-from ._records import Published
+from ._errors import Error, is_unimplemented
 from ._retry import Backoff, log, retry
+from ._writes import Response, write_batch, write_each
 from .v1.common_pb2 import Publisher
-from .v1.messages_pb2 import InitPublisherRequest, PublishRequest, PublishResponse
-from .v1.queues_pb2 import SendRequest, SendResponse
-
-Result: TypeAlias = "asyncio.Future[Published] | concurrent.futures.Future[Published]"
-Outcomes: TypeAlias = list[tuple[Result, Published | Error]]
-Report: TypeAlias = Callable[[Outcomes], None]
-"""Gets `complete` called in the thread to which the results belong."""
+from .v1.messages_pb2 import InitPublisherRequest
 
 REFRESH_AFTER = 60.0
 # A last attempt with only a moment left would time out, and leave records in doubt that were clearly refused so far.
 MIN_ATTEMPT_TIMEOUT = 5.0
-
-
-class Target(NamedTuple):
-    """Where a lane writes: a topic, one of its partitions, or a queue."""
-
-    name: str
-    is_queue: bool = False
-    partition: int | None = None
+MAX_IN_FLIGHT = 4
+MAX_SEQUENCE = 32_766
+# How long a lane uses Publish after a broker has refused PublishBatch.
+FALLBACK_TIME = 60.0
 
 
 @dataclass(slots=True)
-class Entry:
-    """A record on its way."""
+class _Flight:
+    """A request that has been sent, and has no final result yet."""
 
-    item: Any
-    """A Record for a topic, and an OutgoingMessage for a queue."""
-    size: int
-    result: Result
-    queued_at: float
-    error: Error | None = None
-    in_doubt: bool = False
-    reported: bool = False
-
-
-def complete(outcomes: Outcomes) -> None:
-    """Resolve the futures that the application has not cancelled."""
-    for result, outcome in outcomes:
-        if result.done():
-            continue
-        if isinstance(outcome, Error):
-            result.set_exception(outcome)
-        else:
-            result.set_result(outcome)
-
-
-def fail(report: Report, target: Target, entries: Sequence[Entry], error: Error) -> None:
-    """Report records as failed, with their own last error or else with `error`."""
-    if entries := [entry for entry in entries if not entry.reported]:
-        log.warning("giving up on %d records for %s: %s", len(entries), target.name, entries[0].error or error)
-        for entry in entries:
-            entry.reported = True
-        report([(entry.result, (entry.error or error)._with_outcome(entry.in_doubt)) for entry in entries])
+    batch: Batch
+    publisher: Publisher
+    deadline: float
+    attempt: "asyncio.Task[Response | Error] | None" = None
+    """The last attempt, until its result has been evaluated."""
+    batched: bool = False
+    """Whether that attempt uses PublishBatch."""
+    after_previous: bool = False
 
 
 class Lane:
-    """The Publisher of one target, and the rules for retries that write nothing twice."""
+    """The Publisher of one target, and its requests in flight. It runs in the library's loop."""
 
-    def __init__(self, connection: Connection, target: Target, report: Report) -> None:
-        self._connection, self._target, self._report = connection, target, report
+    def __init__(self, connection: Connection, backlog: Backlog, timeout: float) -> None:
+        self._connection, self.backlog, self._timeout = connection, backlog, timeout
+        self._name, self._is_queue, _ = backlog.target
+        self.task: asyncio.Task[None] | None = None
+        """The outbox's task, while the lane has records."""
+        self.expiry: asyncio.TimerHandle | None = None
+        """The outbox's timer, while it has none."""
+        self._flights: deque[_Flight] = deque()
+        self._failed = False
         self.last_error: Error | None = None
-        """Why the last attempt has failed, if it has."""
         self._publisher: Publisher | None = None
-        self._valid_until = 0.0
+        self._partitions = 0
+        self._valid_until = self._fallback_until = 0.0
 
-    async def deliver(self, entries: list[Entry], deadline: float) -> None:
-        """Give each record its result."""
+    async def deliver(self) -> None:
+        """Give each record of the oldest batch its result. That batch may be split first."""
+        while self._flights or await self._start():
+            batch = self._flights[0].batch
+            last = await self._repeat(self._flights[0])
+            self._flights.popleft()
+            if last is None:
+                return self.send_more()
+            left = batch.left
+            is_invalid = last.status is grpc.StatusCode.INVALID_ARGUMENT
+            if is_halved := is_invalid and len(left) > 1 and batch.in_doubt.isdisjoint(left):
+                self.backlog.split(len(left) // 2)
+            else:
+                self._fail(batch, last)
+            if not batch.in_doubt.issuperset(left):
+                await self._recall()
+            if not is_halved:
+                return
+
+    def send_more(self) -> None:
+        """Send the batches that are large enough behind those in flight."""
+        while 0 < len(self._flights) < MAX_IN_FLIGHT and not self._failed and self._can_batch():
+            previous, now = self._flights[-1], time.monotonic()
+            if previous.publisher.sequence >= MAX_SEQUENCE or not (batch := self.backlog.following(previous.batch)):
+                return
+            # Records that were sent before, or have waited too long, need the checks of `_start`.
+            if batch.deadline is not None or batch.accepted_at[0] < now - self._timeout:
+                return
+            self._publisher = Publisher()
+            self._publisher.CopyFrom(previous.publisher)
+            self._publisher.sequence += 1
+            self._publisher.partitions = self._partitions
+            batch.deadline = now + self._timeout
+            self._flights.append(flight := _Flight(batch, self._publisher, batch.deadline))
+            self._send(flight, after_previous=True)
+
+    def abort(self) -> tuple[int, int]:
+        """Fail all records. Return how many were not written, and how many are in doubt."""
+        for flight in self._flights:
+            if flight.attempt and flight.attempt.done():
+                self._evaluate(flight, flight.attempt.result())
+            elif flight.attempt:
+                flight.attempt.cancel()
+                flight.batch.in_doubt.update(flight.batch.left)
+        self._flights.clear()
+        total = unknown = 0
+        for batch in self.backlog.batches:
+            total += len(batch.left)
+            unknown += len(batch.in_doubt.intersection(batch.left))
+            reasons = {error: closed_error(error) for error in set(batch.errors.values())}
+            batch.errors = {position: reasons[error] for position, error in batch.errors.items()}
+            self._fail(batch, closed_error(self.last_error))
+        return total - unknown, unknown
+
+    def _can_batch(self) -> bool:
+        return not self._is_queue and time.monotonic() >= self._fallback_until
+
+    async def _start(self) -> bool:
+        """With nothing in flight, send the oldest batch. Return False if it has failed instead."""
+        batch, now = self.backlog.first(), time.monotonic()
+        if batch.deadline is None:
+            expired = bisect_left(batch.accepted_at, now - self._timeout)
+            count = expired or (len(batch.items) if self._can_batch() else MAX_REQUEST_RECORDS)
+            if count < len(batch.items):
+                batch = self.backlog.split(count)
+            batch.deadline = now if expired else now + self._timeout
         try:
-            if time.monotonic() >= deadline:
+            if now >= batch.deadline:
                 raise Error("NOT_WRITTEN", "the delivery timeout passed before the record was sent", retryable=True)
-            if time.monotonic() >= self._valid_until:
-                await retry(partial(self._init, deadline), deadline=deadline)
-        except Error as error:
-            return fail(self._report, self._target, entries, error)
-
-        left, last = await self._repeat(entries, deadline)
-        if last is None:
-            return
-        if last.status is grpc.StatusCode.INVALID_ARGUMENT and len(left) > 1 and not any(e.in_doubt for e in left):
-            for entry in left:
-                entry.error = None
-            await self.deliver(left[: len(left) // 2], deadline)
-            await self.deliver(left[len(left) // 2 :], deadline)
-        else:
-            fail(self._report, self._target, left, last)
+            if now >= self._valid_until:
+                await retry(partial(self._init, batch.deadline), deadline=batch.deadline)
+        except Exception as error:
+            self._fail(batch, _as_error(error))
+            return False
+        assert self._publisher
+        self._failed = False
+        self._flights.append(flight := _Flight(batch, self._publisher, batch.deadline))
+        self._send(flight)
+        self.send_more()
+        return True
 
     async def _init(self, deadline: float) -> None:
-        name, is_queue, _ = self._target
-        topic, queue = ("", name) if is_queue else (name, "")
+        topic, queue = ("", self._name) if self._is_queue else (self._name, "")
         request = InitPublisherRequest(topic=topic, queue=queue, previous=self._publisher)
         try:
             response = await self._connection.call(lambda s: s.messages.InitPublisher(request, timeout=_left(deadline)))
         except Error as error:
             self.last_error = error
             raise
-        self._publisher = response.publisher
+        self._publisher, self._partitions = response.publisher, response.publisher.partitions
 
-    async def _repeat(self, entries: list[Entry], deadline: float) -> tuple[list[Entry], Error | None]:
-        """Repeat one unchanged request. Return the records that are not known to be written, and an error of theirs."""
-        items, publisher, backoff = [entry.item for entry in entries], self._publisher, Backoff()
-        left = dict(enumerate(entries))
+    def _send(self, flight: _Flight, *, after_previous: bool = False) -> None:
+        self._valid_until, flight.batched, flight.after_previous = 0.0, self._can_batch(), after_previous
+        flight.attempt = asyncio.create_task(self._attempt(flight))
+
+    async def _attempt(self, flight: _Flight) -> Response | Error:
+        request = self._connection, self.backlog.target, flight.batch.items, flight.publisher
+        try:
+            if flight.batched:
+                response = await write_batch(*request, flight.after_previous, _left(flight.deadline))
+            else:
+                response = await write_each(*request, _left(flight.deadline))
+        except Exception as error:
+            self._failed = True
+            return _as_error(error)
+        self._failed |= response.publisher is None or Error in map(type, response.outcomes)
+        return response
+
+    async def _repeat(self, flight: _Flight) -> Error | None:
+        """Repeat the oldest request unchanged. If records are not known to be written, return an error of theirs."""
+        backoff = Backoff()
         while True:
-            self._valid_until = 0.0
-            try:
-                response = await self._send(items, publisher, _left(deadline))
-            except Error as error:
-                errors = dict.fromkeys(left, error)
-            except asyncio.CancelledError:
-                for entry in left.values():
-                    entry.in_doubt = True
-                raise
-            else:
-                errors = self._record(response, left)
-            left = {index: left[index] for index in errors}
+            assert flight.attempt
+            result = await flight.attempt
+            worst = self._evaluate(flight, result)
+            if not _is_refused(flight, result):
+                if worst is None or not worst.retryable:
+                    return worst
+                is_due = flight.after_previous and time.monotonic() < flight.deadline
+                if not is_due and not await backoff.pause(worst, deadline=flight.deadline):
+                    return worst
+            self._send(flight)
+
+    def _evaluate(self, flight: _Flight, result: Response | Error) -> Error | None:
+        """Report the records that an attempt has written, and return the error that decides about a retry."""
+        batch, flight.attempt = flight.batch, None
+        if _is_refused(flight, result):
+            self._fallback_until = time.monotonic() + FALLBACK_TIME
+            return None
+        if isinstance(result, Error):
+            batch.errors = dict.fromkeys(batch.left, result)
+        else:
+            outcomes, publisher = result
+            if publisher:
+                self._partitions = publisher.partitions
+                if flight is self._flights[-1]:
+                    self._publisher, self._valid_until = publisher, time.monotonic() + REFRESH_AFTER
+            batch.errors = {at: error for at in batch.left if isinstance(error := outcomes[at], Error)}
+            written = [at for at in batch.left if at not in batch.errors] if batch.errors else batch.left
+            self._connection.tally.add("published", len(written))
             # A record with a permanent error stays open too, because a repeated request could still write it.
-            for index, failure in errors.items():
-                left[index].error = failure
-                left[index].in_doubt |= failure.outcome_unknown
-            worst = max(errors.values(), key=lambda e: (e.retryable, e.retry_after), default=None)
-            self.last_error = worst
-            if worst is None or not worst.retryable or not await backoff.pause(worst, deadline=deadline):
-                return list(left.values()), worst
+            batch.settle(written, [outcomes[at] for at in written], list(batch.errors))
+        batch.in_doubt.update(at for at, error in batch.errors.items() if error.outcome_unknown)
+        self.last_error = max(batch.errors.values(), key=lambda e: (e.retryable, e.retry_after), default=None)
+        return self.last_error
 
-    async def _send(
-        self, items: list[Any], publisher: Publisher | None, timeout: float
-    ) -> PublishResponse | SendResponse:
-        name, is_queue, partition = self._target
-        if is_queue:
-            send = SendRequest(queue=name, messages=items, publisher=publisher)
-            return await self._connection.call(lambda s: s.queues.Send(send, timeout=timeout))
-        publish = PublishRequest(topic=name, records=items, publisher=publisher, partition=partition)
-        return await self._connection.call(lambda s: s.messages.Publish(publish, timeout=timeout))
+    async def _recall(self) -> None:
+        """Take back the requests behind one that was not written, which the broker therefore has not written either.
 
-    def _record(self, response: PublishResponse | SendResponse, left: dict[int, Entry]) -> dict[int, Error]:
-        """Report the written records, and return the errors of the others."""
-        if response.HasField("publisher"):
-            self._publisher, self._valid_until = response.publisher, time.monotonic() + REFRESH_AFTER
-        errors, is_queue = {}, self._target.is_queue
-        written: Outcomes = []
-        results: Sequence[Any] = response.results
-        if len(results) <= max(left):
-            raise ValueError("the response has fewer results than the request has records")
-        for index, entry in left.items():
-            result = results[index]
-            if result.HasField("error"):
-                errors[index] = Error.from_item(result.error)
-            else:
-                entry.reported = True
-                written.append(
-                    (entry.result, Published(result.partition, result.offset, result.id if is_queue else ""))
-                )
-        self._report(written)
-        return errors
+        Their Publishers must not be used again: after later writes, the broker would report them as written.
+        """
+        if self._flights:
+            await asyncio.wait([flight.attempt for flight in self._flights if flight.attempt])
+            self._flights.clear()
+            self._valid_until = 0.0
+
+    def _fail(self, batch: Batch, error: Error) -> None:
+        """Report the remaining records as failed, with their own last error or else with `error`."""
+        if left := batch.left:
+            errors = [batch.errors.get(at, error)._with_outcome(at in batch.in_doubt) for at in left]
+            warn_of_failure(self._name, len(left), errors[0])
+            self._connection.tally.add("publish_failures", len(left))
+            batch.settle(left, errors, ())
+
+
+def warn_of_failure(name: str, count: int, error: Error) -> None:
+    """Log records that have failed, because the application may ignore their futures."""
+    log.warning("giving up on %d records for %s: %s", count, name, error)
+
+
+def closed_error(cause: Error | None) -> Error:
+    """Return the error of a record that the limit for closing has cut short."""
+    text = "the client was closed before the record was confirmed"
+    return Error("DEADLINE_EXCEEDED", f"{text}; the last error was: {cause}" if cause else text, retryable=True)
+
+
+def _is_refused(flight: _Flight, result: Response | Error) -> bool:
+    """Return whether the attempt has had no effect, because the broker is too old for PublishBatch."""
+    return flight.batched and isinstance(result, Error) and is_unimplemented(result)
+
+
+def _as_error(error: Exception) -> Error:
+    # Callers wait for their results, so even a malformed response must end in one.
+    return error if isinstance(error, Error) else Error("INTERNAL", f"cannot deliver the record: {error!r}")
 
 
 def _left(deadline: float) -> float:

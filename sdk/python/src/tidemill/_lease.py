@@ -5,11 +5,12 @@ import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from ._connection import REQUEST_TIMEOUT, Connection, Stubs
-from ._errors import Error, Reject, Retry
+from ._connection import REQUEST_TIMEOUT, Stubs
+from ._errors import Error, Reject, Retry, describe
 from ._options import milliseconds
 from ._records import Message, decode_message
 from ._retry import log, retry
+from ._settler import Settler
 from .v1 import queues_pb2 as pb
 
 # Even after a short lease has run out, an acknowledgement can still succeed and save a delivery.
@@ -29,17 +30,20 @@ def fallback_delay_ms(deliveries: int) -> int:
 class Lease:
     """Extends itself until it is closed, and cancels the handler if it is lost."""
 
-    def __init__(self, connection: Connection, queue: str, raw: pb.QueueMessage, lease_ms: int) -> None:
+    def __init__(self, settler: Settler, raw: pb.QueueMessage, lease_ms: int) -> None:
         self.message = decode_message(raw)
-        self._connection, self._queue, self._receipts, self._lease_ms = connection, queue, [raw.receipt], lease_ms
+        self._settler, self._connection, self._queue = settler, settler.connection, settler.queue
+        self._receipt, self._lease_ms = raw.receipt, lease_ms
         self._handler: asyncio.Future[object] | None = None
         self._failure: BaseException | None = None
         self._ends = time.monotonic() + lease_ms / 1000
-        self._expiry = asyncio.get_running_loop().call_later(lease_ms / 1000, self._lose, "it has run out")
-        self._keeper = asyncio.create_task(self._keep())
+        loop = asyncio.get_running_loop()
+        self._expiry = loop.call_later(lease_ms / 1000, self._lose, "it has run out")
+        # Most leases end before their first extension, and a timer is much cheaper than a task.
+        self._keeper: asyncio.TimerHandle | asyncio.Task[None] = loop.call_later(lease_ms / 3000, self._start_keeper)
 
     async def work(self, handler: Callable[[Message], Awaitable[object]]) -> bool:
-        """Run the handler, and acknowledge the message if it succeeds. Return whether it is acknowledged."""
+        """Run the handler, and return whether it has succeeded while the lease was held."""
         if self.message.cancelled.is_set():
             return False
         self._handler = running = asyncio.ensure_future(handler(self.message))
@@ -49,34 +53,32 @@ class Lease:
         if self.message.cancelled.is_set():
             return False
         self._failure = failure
-        if failure is None:
-            request = pb.AcknowledgeRequest(queue=self._queue, receipts=self._receipts)
-            return await self._settle(lambda s: s.queues.Acknowledge(request, timeout=REQUEST_TIMEOUT))
-        return False
+        self._connection.tally.add("handled" if failure is None else "handler_failures")
+        return failure is None
+
+    async def acknowledge(self) -> bool:
+        """Acknowledge the message, and return whether the broker has accepted that."""
+        return await self._settle(partial(self._settler.acknowledgements.attempt, self._receipt))
 
     async def report_failure(self) -> None:
         """Release or reject the message if its handler has failed."""
         if (failure := self._failure) is None:
             return
-        if isinstance(failure, Reject | Retry):
-            text = str(failure)
-        else:
+        if not isinstance(failure, Reject | Retry):
             log.warning("the handler failed on message %s of %s", self.message.id, self._queue, exc_info=failure)
-            text = f"{type(failure).__name__}: {failure}"
-        text = text[:1024].encode(errors="replace").decode()
+        receipts, text, name = [self._receipt], describe(failure), self._settler.worker_name
         if isinstance(failure, Reject):
-            reject = pb.RejectRequest(queue=self._queue, receipts=self._receipts, error=text)
-            await self._settle(lambda s: s.queues.Reject(reject, timeout=REQUEST_TIMEOUT))
+            reject = pb.RejectRequest(queue=self._queue, receipts=receipts, error=text, worker_name=name)
+            await self._settle_alone(lambda s: s.queues.Reject(reject, timeout=REQUEST_TIMEOUT))
         else:
             delay_ms = milliseconds("delay", failure.delay) if isinstance(failure, Retry) else None
-            release = pb.ReleaseRequest(queue=self._queue, receipts=self._receipts, error=text, delay_ms=delay_ms)
-            release.fallback_delay_ms = fallback_delay_ms(self.message.deliveries)
-            await self._settle(lambda s: s.queues.Release(release, timeout=REQUEST_TIMEOUT))
+            release = pb.ReleaseRequest(queue=self._queue, receipts=receipts, error=text, delay_ms=delay_ms)
+            release.fallback_delay_ms, release.worker_name = fallback_delay_ms(self.message.deliveries), name
+            await self._settle_alone(lambda s: s.queues.Release(release, timeout=REQUEST_TIMEOUT))
 
     async def give_back(self) -> None:
         """Release the message without counting this delivery."""
-        request = pb.ReleaseRequest(queue=self._queue, receipts=self._receipts, not_started=True)
-        await self._settle(lambda s: s.queues.Release(request, timeout=REQUEST_TIMEOUT))
+        await self._settle(partial(self._settler.returns.attempt, self._receipt))
 
     def close(self) -> None:
         """Stop extending the lease, and cancel the handler if it still runs."""
@@ -87,23 +89,32 @@ class Lease:
             self._handler.cancel()
             self._handler = None
 
-    async def _settle(self, send: Callable[[Stubs], Awaitable[pb.SettleResponse]]) -> bool:
+    async def _settle_alone(self, send: Callable[[Stubs], Awaitable[pb.SettleResponse]]) -> None:
+        async def attempt() -> str | None:
+            return next((refused.error.message for refused in (await self._connection.call(send)).refused), None)
+
+        await self._settle(attempt)
+
+    async def _settle(self, attempt: Callable[[], Awaitable[str | None]]) -> bool:
+        """Repeat an attempt, which returns why the receipt was refused. Return whether it was accepted."""
         self.close()
         deadline = min(max(self._ends, time.monotonic() + MIN_SETTLE_TIME), time.monotonic() + MAX_SETTLE_TIME)
         try:
-            response = await retry(partial(self._connection.call, send), deadline=deadline)
+            problem = await retry(attempt, deadline=deadline)
         except Error as error:
             if not error.retryable:
                 raise
-            log.warning("cannot settle message %s of %s: %s", self.message.id, self._queue, error)
-            return False
-        for refused in response.refused:
-            log.warning("cannot settle message %s of %s: %s", self.message.id, self._queue, refused.error.message)
-        return not response.refused
+            problem = str(error)
+        if problem is not None:
+            log.warning("cannot settle message %s of %s: %s", self.message.id, self._queue, problem)
+        return problem is None
+
+    def _start_keeper(self) -> None:
+        self._keeper = asyncio.create_task(self._keep())
 
     async def _keep(self) -> None:
         duration = self._lease_ms / 1000
-        request = pb.ExtendRequest(queue=self._queue, receipts=self._receipts, lease_ms=self._lease_ms)
+        request = pb.ExtendRequest(queue=self._queue, receipts=[self._receipt], lease_ms=self._lease_ms)
 
         async def extend(stubs: Stubs) -> tuple[float, pb.SettleResponse]:
             return time.monotonic(), await stubs.queues.Extend(request, timeout=min(duration, REQUEST_TIMEOUT))

@@ -1,12 +1,19 @@
 """The optional keyword arguments that the blocking and the asyncio client share. Durations are in seconds."""
 
+import os
+import socket
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 from os import PathLike
 from typing import Literal, TypedDict
 
+from ._errors import clip
 from ._records import Action, Bytes, Gap, Headers, Record, Unreadable
 from ._stop import Stop
+
+MAX_CONCURRENCY = 10_000
+MAX_PARTITION = (1 << 31) - 1
+MAX_NAME_BYTES = 128
 
 
 class ConnectOptions(TypedDict, total=False):
@@ -65,34 +72,89 @@ class SendOptions(_WriteOptions, total=False):
     """A second message with this id is not stored within the queue's deduplication window."""
 
 
-class ConsumeOptions(TypedDict, total=False):
-    """Options of `consume` and `transform`. With the asyncio client, the callbacks may be coroutine functions."""
-
+class _StreamOptions(TypedDict, total=False):
     start: Literal["earliest", "latest"] | datetime
-    """Where to start in a partition for which the group has no offset. The default is "earliest"."""
-    instance: str
-    """A stable name, such as a StatefulSet pod's, with which the member keeps its partitions across a restart."""
-    on_error: Callable[[Exception, Record], Action | Awaitable[Action | None] | None]
-    """Called after each failure of the handler. None means RETRY. The default logs the failure and retries."""
+    """Where to start in a partition for which no offset is committed or given. The default is "earliest"."""
     on_gap: Callable[[Gap], object]
     """Called for offsets whose records no longer exist. The default logs a warning."""
     on_unreadable: Callable[[Unreadable], object]
     """Called about every 10 seconds while a partition cannot be read. The default logs a warning."""
+
+
+class ReadOptions(_StreamOptions, total=False):
+    """Options of `read`. With the asyncio client, the callbacks may be coroutine functions."""
+
+    partition: int | None
+    """The only partition to read. The default is all."""
+    offset: int | None
+    """The first offset to read. It needs a `partition`."""
+    until_end: bool
+    """End where the partitions ended at the start, instead of reading for ever. It needs brokers of version 0.5.0."""
+
+
+class ConsumeOptions(_StreamOptions, total=False):
+    """Options of all consumers and of `transform`. With asyncio, the callbacks may be coroutine functions."""
+
+    name: str
+    """The member's name in the console and in `group describe`. The default is the instance, or else HOST-PID."""
+    instance: str
+    """A stable name, such as a StatefulSet pod's, with which the member keeps its partitions across a restart."""
+    on_error: Callable[[Exception, Record], Action | Awaitable[Action | None] | None]
+    """Called after each failure of the handler. None means RETRY. The default logs the failure and retries."""
     wait_for_creation: bool
     """Wait for a topic that does not exist, instead of failing."""
     stop: Stop
     """Ends this consumer when it is set."""
 
 
+class HandlerOptions(ConsumeOptions, total=False):
+    """Options of `consume`."""
+
+    concurrency: int
+    """How many partitions are handled at once, each in order: 1 to 10,000. The default is 1."""
+    dead_letter_topic: str | None
+    """An existing topic for the records that the handler rejects, or fails on `max_attempts` times."""
+    max_attempts: int | None
+    """How often the handler gets a record before it becomes a dead letter. The default is 5."""
+    at_most_once: bool
+    """Commit each record or list before its handler runs, and never retry it."""
+
+
+class BatchOptions(HandlerOptions, total=False):
+    """Options of `consume_batches`."""
+
+    batch_size: int
+    """The most records in a list: 1 to 100,000. The default is 500."""
+    batch_wait: float
+    """How long a list's first record waits for the others: 0 to 60. The default is 0.1."""
+
+
 class WorkOptions(TypedDict, total=False):
     """Options of `work`."""
 
+    name: str
+    """The worker's name in the console and in `queue describe`. The default is HOST-PID."""
+    prefetch: int
+    """How many more messages to lease, so that a free handler need not wait: 0 to 10,000. The default is 0."""
     lease: float | None
     """The duration of a lease, and so the time until a crashed worker's messages return. The default is the queue's."""
     wait_for_creation: bool
     """Wait for a queue that does not exist, instead of failing."""
     stop: Stop
     """Ends this worker when it is set."""
+
+
+def check_range(name: str, value: int, low: int, high: int) -> None:
+    """Raise ValueError unless an option is a whole number within its limits."""
+    if not hasattr(value, "__index__") or not low <= value <= high:
+        raise ValueError(f"invalid {name} {value!r}: it must be {low} to {high}")
+
+
+def member_name(name: str) -> str:
+    """Return the name under which the broker shows a consumer or worker."""
+    if name and not isinstance(name, str):
+        raise ValueError(f"invalid name {name!r}: it must be text")
+    return clip(name or f"{socket.gethostname()}-{os.getpid()}", MAX_NAME_BYTES)
 
 
 def milliseconds(name: str, seconds: float | None) -> int | None:

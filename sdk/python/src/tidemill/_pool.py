@@ -1,4 +1,4 @@
-"""The threads in which a blocking worker's handler runs."""
+"""The threads in which the handlers of a blocking worker or a concurrent consumer run."""
 
 import asyncio
 import os
@@ -6,38 +6,40 @@ import queue
 import sys
 import threading
 from collections.abc import Callable
-from typing import NoReturn
+from functools import partial
+from typing import Any, NoReturn, TypeAlias
 
 from ._exit import flush
-from ._records import Message
 from ._runtime import Runtime
-from ._threads import call_blocking
+from ._threads import ThreadCaller, call_blocking
+
+_Reply: TypeAlias = "asyncio.Future[tuple[Any, BaseException | None]]"
 
 
-class Pool:
-    """Starts threads as messages need them.
+class Pool(ThreadCaller):
+    """Starts threads as calls need them.
 
     A ThreadPoolExecutor would keep the program from exiting after `close` has given up on a handler. Before Python
     3.12.8, it also makes a process fail at its exit if a handler has forked it.
     """
 
-    def __init__(self, runtime: Runtime, handler: Callable[[Message], object]) -> None:
-        self._runtime, self._handler = runtime, handler
-        self._jobs: queue.SimpleQueue[tuple[Message, asyncio.Future[BaseException | None]] | None] = queue.SimpleQueue()
+    def __init__(self, runtime: Runtime) -> None:
+        super().__init__(runtime)
+        self._jobs: queue.SimpleQueue[tuple[Callable[[], Any], _Reply] | None] = queue.SimpleQueue()
         self._threads: list[threading.Thread] = []
         self._busy = 0
 
-    async def run(self, message: Message) -> None:
-        """Run the handler. A thread cannot be cancelled, so the message keeps its slot until the handler returns."""
+    async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Call a function. A thread cannot be cancelled, so the caller keeps its slot until the function returns."""
         if self._busy == len(self._threads):
             thread = threading.Thread(target=self._serve, name=f"tidemill-worker_{self._busy}", daemon=True)
             thread.start()
             self._threads.append(thread)
-        running: asyncio.Future[BaseException | None] = self._runtime.loop.create_future()
+        running: _Reply = self._runtime.loop.create_future()
         self._busy += 1
-        self._jobs.put((message, running))
+        self._jobs.put((partial(call_blocking, function, *arguments), running))
         try:
-            error = await asyncio.shield(running)
+            result, error = await asyncio.shield(running)
         except asyncio.CancelledError:
             await asyncio.wait([running])
             raise
@@ -46,6 +48,7 @@ class Pool:
         if error is not None:
             # SystemExit would end the loop of all clients.
             raise error if isinstance(error, Exception) else RuntimeError(f"the handler raised {error!r}")
+        return result
 
     def close(self, *, wait: bool) -> None:
         """End each thread after its running handler."""
@@ -56,18 +59,18 @@ class Pool:
 
     def _serve(self) -> None:
         while job := self._jobs.get():
-            (message, running), failure = job, None
+            (function, running), result, failure = job, None, None
             try:
-                call_blocking(self._handler, message)
+                result = function()
             except BaseException as error:
                 failure = error
             if self._runtime.forked:
                 _exit_child(failure)
-            self._runtime.soon(running.set_result, failure)
+            self._runtime.soon(running.set_result, (result, failure))
 
 
 def _exit_child(failure: BaseException | None) -> NoReturn:
-    """End a process that the handler has forked. It has only this thread, and the message stays with its parent."""
+    """End a process that the handler has forked. It has only this thread, and the work stays with its parent."""
     code = failure.code if isinstance(failure, SystemExit) else failure
     try:
         if not isinstance(code, int | None):

@@ -7,12 +7,14 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, NamedTuple, TypeAlias
 
 from ._errors import Error
-from .v1 import common_pb2, messages_pb2, queues_pb2
+from .v1 import common_pb2, consumer_pb2, messages_pb2, queues_pb2
 
 Bytes: TypeAlias = bytes | bytearray | memoryview
 """Data to write. The client copies it, so the caller can reuse a buffer."""
 Headers: TypeAlias = Mapping[str, Bytes | None] | Sequence[tuple[str, Bytes | None]]
 """Headers to write. Use a sequence of pairs to repeat a name."""
+Row: TypeAlias = tuple[int, bytes | None, bytes | None, tuple[tuple[str, bytes | None], ...], int]
+"""A record's offset, key, value, headers and timestamp. Unlike a Record, a handler cannot change it before a retry."""
 
 
 class _WithHeaders:
@@ -120,7 +122,7 @@ class Action(enum.Enum):
     """What a consumer does after its handler has failed."""
 
     RETRY = enum.auto()
-    """Call the handler again with the same record, after a backoff."""
+    """Call the handler again with the same record after a backoff, unless it is due to become a dead letter."""
     SKIP = enum.auto()
     """Continue with the next record."""
     STOP = enum.auto()
@@ -145,12 +147,34 @@ def _decode_headers(headers: Iterable[common_pb2.Header]) -> list[tuple[str, byt
     return [(header.key, header.value if header.HasField("value") else None) for header in headers]
 
 
-def decode_record(raw: messages_pb2.ConsumedRecord) -> Record:
-    """Convert a record of a response."""
+def decode_row(raw: common_pb2.Record | messages_pb2.ConsumedRecord) -> Row:
+    """Convert a record that the broker has decoded."""
     key = raw.key or (b"" if raw.HasField("key") else None)
     value = raw.value or (b"" if raw.HasField("value") else None)
-    headers = _decode_headers(raw.headers) if raw.headers else ()
-    return Record(raw.topic, raw.partition, raw.offset, key, value, headers, raw.timestamp_ms)
+    return raw.offset, key, value, tuple(_decode_headers(raw.headers)) if raw.headers else (), raw.timestamp_ms
+
+
+def to_record(topic: str, partition: int, row: Row) -> Record:
+    """Return a Record that shares nothing mutable with any other."""
+    offset, key, value, headers, timestamp_ms = row
+    return Record(topic, partition, offset, key, value, list(headers) if headers else (), timestamp_ms)
+
+
+def decode_record(raw: messages_pb2.ConsumedRecord) -> Record:
+    """Convert a record of a ConsumeResponse."""
+    return to_record(raw.topic, raw.partition, decode_row(raw))
+
+
+def decode_gap(topic: str, partition: int, raw: consumer_pb2.Gap) -> Gap:
+    """Convert a gap of a response."""
+    kinds = consumer_pb2.Gap.Kind
+    reason = kinds.Name(raw.kind).removeprefix("KIND_") if raw.kind in kinds.values() else "UNSPECIFIED"
+    return Gap(topic, partition, getattr(raw, "from"), raw.to, reason)
+
+
+def decode_unreadable(raw: messages_pb2.ConsumeFailure) -> Unreadable:
+    """Convert a failure of a response."""
+    return Unreadable(raw.topic, raw.partition, Error.from_item(raw.error))
 
 
 def decode_message(raw: queues_pb2.QueueMessage) -> Message:

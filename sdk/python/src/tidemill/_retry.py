@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from ._counters import Tally
 from ._errors import Error
 from ._stop import Stop
 
@@ -43,10 +44,25 @@ class Backoff:
         return delay < left
 
 
+class Attempts:
+    """The failures of the record that has failed last."""
+
+    def __init__(self) -> None:
+        self.count, self.backoff = 0, Backoff()
+        self._place: tuple[str, int, int] | None = None
+
+    def note(self, topic: str, partition: int, offset: int) -> None:
+        """Count a failure, from 1 if it belongs to another record."""
+        if (place := (topic, partition, offset)) != self._place:
+            self._place, self.count, self.backoff = place, 0, Backoff()
+        self.count += 1
+
+
 class Reopening:
     """Decides whether and when a consumer or worker opens its next stream."""
 
-    def __init__(self, wait_for_creation: bool) -> None:
+    def __init__(self, wait_for_creation: bool, tally: Tally) -> None:
+        self._tally = tally
         self._wait_for_creation, self._backoff, self._logged_at = wait_for_creation, Backoff(), -math.inf
 
     def reset(self) -> None:
@@ -58,7 +74,13 @@ class Reopening:
         return error.retryable or is_renewal(error) or self._awaits_creation(error)
 
     async def pause(self, error: Error, stop: Stop) -> None:
-        """Wait before the next stream."""
+        """Wait before the next stream, and count it."""
+        await self.wait(error, stop)
+        if not stop.is_set() and not is_renewal(error):
+            self._tally.add("reconnects")
+
+    async def wait(self, error: Error, stop: Stop) -> None:
+        """Wait as long as an error calls for."""
         if self._awaits_creation(error):
             if time.monotonic() - self._logged_at >= WAITING_LOG_INTERVAL:
                 self._logged_at = time.monotonic()
@@ -74,6 +96,21 @@ class Reopening:
 def is_renewal(error: Error | None) -> bool:
     """Return whether the broker has ended a stream in order, so that the client moves to a new connection."""
     return error is not None and error.subcode == "CONNECTION_RENEWED"
+
+
+def stream_closed() -> Error:
+    """Return the error for a stream that has ended with OK although it should have continued."""
+    return Error("NOT_READY", "the broker closed the stream", retryable=True)
+
+
+def warn_of_recreation(topic: str) -> None:
+    """Log that a stream has started a topic again."""
+    log.warning("topic %s was deleted and created again, so its offsets start over", topic)
+
+
+def warn_of_last_commit(error: Error) -> None:
+    """Log that a consumer has left its group without a confirmed commit."""
+    log.warning("the last commit failed, so some records will be delivered again: %s", error)
 
 
 async def retry(attempt: Callable[[], Awaitable[T]], *, deadline: float = math.inf, stop: Stop | None = None) -> T:

@@ -5,6 +5,27 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 
+class Listeners:
+    """Functions that are called in whichever thread announces a change. It takes no lock."""
+
+    def __init__(self) -> None:
+        self._functions: list[Callable[[], object]] = []
+
+    def notify(self) -> None:
+        """Call each function."""
+        for function in self._functions.copy():
+            function()
+
+    @contextmanager
+    def calling(self, function: Callable[[], object]) -> Iterator[None]:
+        """Include a function until the block ends."""
+        self._functions.append(function)
+        try:
+            yield
+        finally:
+            self._functions.remove(function)
+
+
 class Stop:
     """Pass this as `stop` to end one consumer or worker while the client stays in use.
 
@@ -13,13 +34,12 @@ class Stop:
 
     def __init__(self) -> None:
         self._set = False
-        self._listeners: list[Callable[[], object]] = []
+        self._listeners = Listeners()
 
     def set(self) -> None:
         """Let the running handlers finish, and start no others."""
         self._set = True
-        for listener in self._listeners.copy():
-            listener()
+        self._listeners.notify()
 
     def is_set(self) -> bool:
         """Return whether `set` has been called."""
@@ -34,13 +54,10 @@ class Stop:
 
     @contextmanager
     def _calling(self, listener: Callable[[], object]) -> Iterator[None]:
-        self._listeners.append(listener)
-        try:
+        with self._listeners.calling(listener):
             if self._set:
                 listener()
             yield
-        finally:
-            self._listeners.remove(listener)
 
 
 async def wait_for_event(event: asyncio.Event, timeout: float | None = None) -> None:

@@ -4,10 +4,12 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
+from itertools import takewhile
 
 from ._connection import Connection, Stubs
 from ._errors import Error
 from ._records import Record, decode_record
+from ._retry import stream_closed
 from ._stop import Stop, cancel, wait_for_event
 from .v1.messages_pb2 import ConsumeRequest, ConsumeResponse, PartitionOffset
 
@@ -27,6 +29,16 @@ class Batch:
                 return
             yield decode_record(raw)
             self.handled += 1
+
+    def current(self) -> Record:
+        """Return the first unhandled record."""
+        return decode_record(self.response.records[self.handled])
+
+    def next_list(self, size: int) -> list[Record]:
+        """Return up to `size` unhandled records that follow each other and have the same partition."""
+        raws = self.response.records[self.handled : self.handled + size]
+        place = raws[0].topic, raws[0].partition
+        return [decode_record(raw) for raw in takewhile(lambda raw: (raw.topic, raw.partition) == place, raws)]
 
     def pending(self, handled: int) -> list[PartitionOffset]:
         """Return each partition's first offset after that many records of the response."""
@@ -74,7 +86,7 @@ class Stream:
 
         try:
             await connection.call(receive)
-            self.end(Error("NOT_READY", "the broker closed the stream", retryable=True))
+            self.end(stream_closed())
         except Error as error:
             self.end(error)
         finally:

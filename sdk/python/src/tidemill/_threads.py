@@ -1,5 +1,6 @@
 """Connects blocking code to the event loop in which the library runs."""
 
+import abc
 import asyncio
 import concurrent.futures
 import inspect
@@ -8,7 +9,6 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from ._records import Record
 from ._runtime import Runtime
 from ._stop import Stop
 
@@ -17,18 +17,45 @@ T = TypeVar("T")
 
 def call_blocking(function: Callable[..., T], *arguments: Any) -> T:
     """Call an application's function, which must not be a coroutine function."""
-    result = function(*arguments)
-    if result is not None and inspect.iscoroutine(result):
+    return _refuse_coroutine(function(*arguments))
+
+
+def _refuse_coroutine(result: T) -> T:
+    if inspect.iscoroutine(result):
         result.close()
         raise TypeError("the blocking client cannot run a coroutine function: use tidemill.aio")
     return result
 
 
-class CallingThread:
-    """Runs a consumer's handler and callbacks in the thread that called `consume`."""
+class ThreadCaller(abc.ABC):
+    """Runs the application's code outside the library's loop."""
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
+
+    @abc.abstractmethod
+    async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Call a function in another thread."""
+
+    async def each(self, handler: Callable[[Any], Any], arguments: Iterator[Any]) -> None:
+        """Call a handler for each argument, without a change of thread between them."""
+
+        def handle_all() -> None:
+            runtime = self._runtime
+            for argument in arguments:
+                if (result := handler(argument)) is not None:
+                    _refuse_coroutine(result)
+                if runtime.forked:
+                    return
+
+        await self.call(handle_all)
+
+
+class CallingThread(ThreadCaller):
+    """Runs a consumer's handler and callbacks, one at a time, in the thread that called `consume`."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        super().__init__(runtime)
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._reply: asyncio.Future[tuple[Any, Exception | None]] | None = None
         self._abandoned = False
@@ -51,17 +78,6 @@ class CallingThread:
         if error is not None:
             raise error
         return result
-
-    async def each(self, handler: Callable[[Record], Any], records: Iterator[Record]) -> None:
-        """Call a handler for each record in that thread."""
-
-        def handle_all() -> None:
-            for record in records:
-                call_blocking(handler, record)
-                if self._runtime.forked:
-                    return
-
-        await self.call(handle_all)
 
     def serve(
         self, work: Callable[[Stop], Coroutine[Any, Any, None]], on_interrupt: Callable[[BaseException], None]

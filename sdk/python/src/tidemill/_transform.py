@@ -5,10 +5,12 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import partial
 from typing import Any
 
+from ._backlog import MAX_REQUEST_BYTES, MAX_REQUEST_RECORDS
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from ._consumer import Consumer
+from ._encoding import Encoder, Outgoing, publish_request
 from ._errors import Error
-from ._outbox import MAX_REQUEST_BYTES, MAX_REQUEST_RECORDS, Outbox, Outgoing
+from ._fallback import Sequential
 from ._records import Output, Record
 from ._retry import log, retry
 from ._stop import Stop
@@ -32,12 +34,14 @@ _RECOVERABLE = {
 class Transformer:
     """Commits the outputs of each response together with its offsets."""
 
-    def __init__(self, consumer: Consumer, outbox: Outbox, transactional_id: str, function: Callable[..., Any]) -> None:
-        self._consumer, self._outbox, self._id, self._function = consumer, outbox, transactional_id, function
+    def __init__(
+        self, consumer: Consumer, encoder: Encoder, transactional_id: str, function: Callable[..., Any]
+    ) -> None:
+        self._consumer, self._encoder, self._id, self._function = consumer, encoder, transactional_id, function
         self._connection: Connection = consumer.connection
         self._transaction = Transaction()
         self._outputs: list[Outgoing] = []
-        self._reopening = consumer.reopening
+        self._reopening, self._sequential = consumer.reopening, Sequential(consumer, self._apply)
 
     async def run(self, stop: Stop) -> None:
         """Transform until the stop, or until an error that no new transaction can cure."""
@@ -60,8 +64,8 @@ class Transformer:
     async def _follow(self, stream: Stream, stop: Stop) -> Error | None:
         while batch := await stream.next():
             self._outputs = []
-            await self._consumer.report(batch)
-            if not await self._consumer.handle(stream, batch, self._apply) or not batch.response.token:
+            await self._sequential.report(batch)
+            if not await self._sequential.handle(stream, batch) or not batch.response.token:
                 continue
             try:
                 for request in _requests(self._outputs):
@@ -72,12 +76,13 @@ class Transformer:
             commit = pb.CommitTransactionRequest(transaction=self._transaction, token=batch.response.token)
             if failure := await self._advance("CommitTransaction", commit, stop):
                 return failure
+            self._connection.tally.add("published", len(self._outputs))
             self._reopening.reset()
         return stream.error
 
     def _apply(self, record: Record) -> Awaitable[None] | None:
         def keep(outputs: Iterable[Output]) -> None:
-            encode = partial(self._outbox.record, traceparent=record.traceparent)
+            encode = partial(self._encoder.record, traceparent=record.traceparent)
             # The list is complete before any of it is kept, so a generator that fails leaves nothing behind.
             self._outputs += [encode(out.topic, out.value, key=out.key, headers=out.headers) for out in outputs]
 
@@ -118,13 +123,13 @@ async def _publish(request: PublishRequest, stubs: Stubs) -> Transaction:
 
 def _requests(outputs: list[Outgoing]) -> Iterator[PublishRequest]:
     """Split the outputs by topic and size, and keep their order within each topic."""
-    requests: dict[str, tuple[list[Any], int]] = {}
-    for target, item, size in outputs:
-        items, total = requests.get(target.name, ([], 0))
+    requests: dict[str, tuple[list[bytes], int]] = {}
+    for (topic, _, _), item, size in outputs:
+        items, total = requests.get(topic, ([], 0))
         if items and (total + size > MAX_REQUEST_BYTES or len(items) == MAX_REQUEST_RECORDS):
-            yield PublishRequest(topic=target.name, records=items)
+            yield publish_request(topic, items)
             items, total = [], 0
         items.append(item)
-        requests[target.name] = items, total + size
+        requests[topic] = items, total + size
     for topic, (items, _) in requests.items():
-        yield PublishRequest(topic=topic, records=items)
+        yield publish_request(topic, items)

@@ -7,20 +7,21 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from ._errors import Error
 from ._lease import Lease
-from ._options import milliseconds
+from ._options import MAX_CONCURRENCY, check_range, member_name, milliseconds
 from ._records import Message
-from ._retry import Reopening, log
+from ._retry import Reopening, log, stream_closed
+from ._settler import Settler
 from ._stop import Stop, cancel, wait_for_event
 from .v1.queues_pb2 import DescribeQueueRequest, ReceiveStreamRequest
 
-MAX_CONCURRENCY = 10_000
+MAX_PREFETCH = 10_000
 # A stopping worker reads on for this long if it has credit left. Otherwise, a message that is already on its way would
 # stay leased to nobody.
 DRAIN_TIME = 1.0
 
 
 class Worker:
-    """Holds at most `concurrency` messages, in chains whose messages run one after the other."""
+    """Holds at most `concurrency` plus `prefetch` messages, in chains whose messages run one after the other."""
 
     def __init__(
         self,
@@ -29,15 +30,19 @@ class Worker:
         handler: Callable[[Message], Awaitable[object]],
         concurrency: int,
         *,
+        name: str = "",
+        prefetch: int = 0,
         lease: float | None = None,
         wait_for_creation: bool = False,
         stop: Stop | None = None,
     ) -> None:
-        if not 1 <= concurrency <= MAX_CONCURRENCY:
-            raise ValueError(f"invalid concurrency {concurrency}: it must be 1 to {MAX_CONCURRENCY}")
+        check_range("concurrency", concurrency, 1, MAX_CONCURRENCY)
+        check_range("prefetch", prefetch, 0, MAX_PREFETCH)
         if lease is not None and not 0 < lease <= 12 * 3600:
             raise ValueError(f"invalid lease {lease}: it must be more than 0 seconds and at most 12 hours")
-        self._connection, self._queue, self._handler, self._concurrency = connection, queue, handler, concurrency
+        self._connection, self._queue, self._handler = connection, queue, handler
+        self._capacity, self._slots = concurrency + prefetch, asyncio.Semaphore(concurrency)
+        self._settler = Settler(connection, queue, member_name(name), self._spawn)
         self._lease_ms, self.stop = milliseconds("lease", lease), stop
         self._fifo: bool | None = None
         self._held: set[Lease] = set()
@@ -45,7 +50,7 @@ class Worker:
         self._tasks: set[asyncio.Task[None]] = set()
         self._freed = asyncio.Event()
         self._credit = 0
-        self._reopening = Reopening(wait_for_creation)
+        self._reopening = Reopening(wait_for_creation, connection.tally)
         self._failure: Exception | None = None
         self._stopping = Stop()
 
@@ -57,6 +62,8 @@ class Worker:
                 await self._stopping.wait()
             for chain in self._chains.values():
                 self._spawn(self._give_back(self._unstarted(chain)))
+                # A chain that waits for a handler must return its first message now, too.
+                self._slots.release()
             if self._credit:
                 await asyncio.wait([receiver], timeout=DRAIN_TIME)
             await cancel(receiver)
@@ -88,7 +95,7 @@ class Worker:
                 if self._fifo is None:
                     self._fifo = await self._is_fifo()
                 await self._connection.call(self._read)
-                error = Error("NOT_READY", "the broker closed the stream", retryable=True)
+                error = stream_closed()
             except Error as failure:
                 error = failure
             if error.code == "UNKNOWN_QUEUE":
@@ -121,7 +128,7 @@ class Worker:
                     log.warning("queue %s cannot read a partition: %s", self._queue, response.read_error)
                 self._credit -= len(response.messages)
                 for raw in response.messages:
-                    self._accept(Lease(self._connection, self._queue, raw, response.lease_ms))
+                    self._accept(Lease(self._settler, raw, response.lease_ms))
                 if self._stopping.is_set() and self._credit <= 0:
                     return
         finally:
@@ -131,11 +138,17 @@ class Worker:
             freed.set()
 
     async def _grants(self, freed: asyncio.Event) -> AsyncIterator[ReceiveStreamRequest]:
-        """Grant credit for the free handlers, until the stream that `freed` belongs to ends."""
+        """Grant credit for the free capacity, until the stream that `freed` belongs to ends."""
         while freed is self._freed and not self._stopping.is_set():
-            if (free := self._concurrency - len(self._held) - self._credit) > 0:
+            if (free := self._capacity - len(self._held) - self._credit) > 0:
                 self._credit += free
-                yield ReceiveStreamRequest(queue=self._queue, credit=free, lease_ms=self._lease_ms, allow_renewal=True)
+                yield ReceiveStreamRequest(
+                    queue=self._queue,
+                    credit=free,
+                    lease_ms=self._lease_ms,
+                    allow_renewal=True,
+                    worker_name=self._settler.worker_name,
+                )
             else:
                 await wait_for_event(freed)
 
@@ -155,7 +168,11 @@ class Worker:
         chain = self._chains[key]
         try:
             while chain and not self._stopping.is_set():
-                if not await chain[0].work(self._handler):
+                async with self._slots:
+                    if self._stopping.is_set():
+                        break
+                    succeeded = await chain[0].work(self._handler)
+                if not (succeeded and await chain[0].acknowledge()):
                     # The later messages return first, while this lease still keeps them from other workers.
                     await self._give_back(self._unstarted(chain))
                     await chain[0].report_failure()
@@ -164,7 +181,8 @@ class Worker:
                 self._drop(chain.popleft())
         finally:
             del self._chains[key]
-        await self._give_back(list(chain))
+        if chain:
+            await self._give_back(list(chain))
 
     @staticmethod
     def _unstarted(chain: deque[Lease]) -> list[Lease]:

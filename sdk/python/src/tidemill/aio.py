@@ -3,21 +3,36 @@
 import asyncio
 import inspect
 import signal
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
 import grpc
 from typing_extensions import Self, Unpack
 
-from ._consumer import Consumer, Topics
+from ._consumer import Consumer, Handler, Topics
 from ._core import Core
 from ._cores import Cores
-from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
-from ._outbox import Outgoing
+from ._counters import Counters
+from ._dispatcher import consume
+from ._encoding import Outgoing
+from ._handling import take_handling
+from ._options import (
+    BatchOptions,
+    ConnectOptions,
+    ConsumeOptions,
+    HandlerOptions,
+    PublishOptions,
+    ReadOptions,
+    SendOptions,
+    WorkOptions,
+)
+from ._outbox import Admission
+from ._reader import Reader
 from ._records import Bytes, Message, Output, Published, Record
 from ._results import LoopReporter
 from ._signals import stop_on_signals
+from ._stop import Stop
 from ._transform import Transformer
 from ._transport.aio import Channel
 from ._worker import Worker
@@ -33,7 +48,7 @@ def connect(server: str | None = None, **options: Unpack[ConnectOptions]) -> "Cl
 class Client:
     """A client for one event loop in each process.
 
-    Cancelling `consume`, `transform` or `work` stops it in order: the running handlers finish first. A second
+    Cancelling a consumer, `transform` or `work` stops it in order: the running handlers finish first. A second
     cancellation, or the `close_timeout`, cancels them. Cancelling `publish` or `send` does not withdraw a record that
     the client has accepted.
     """
@@ -50,8 +65,7 @@ class Client:
         self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]
     ) -> asyncio.Future[Published]:
         """Wait only while the client has no room, and return a future for the record's result."""
-        core = self._cores.get()
-        return await _add(core, core.outbox.record(topic, value, **options))
+        return await _add(self._cores.get(), self._cores.encoder.record(topic, value, **options))
 
     async def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable."""
@@ -59,8 +73,7 @@ class Client:
 
     async def send_async(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> asyncio.Future[Published]:
         """Like `send`, but return a future as `publish_async` does."""
-        core = self._cores.get()
-        return await _add(core, core.outbox.message(queue, body, **options))
+        return await _add(self._cores.get(), self._cores.encoder.message(queue, body, **options))
 
     async def flush(self) -> None:
         """Wait until all earlier records and messages have their results. Only their futures raise failures."""
@@ -73,13 +86,34 @@ class Client:
         *,
         group: str,
         handler: Callable[[Record], Awaitable[object]],
-        at_most_once: bool = False,
-        **options: Unpack[ConsumeOptions],
+        **options: Unpack[HandlerOptions],
     ) -> None:
-        """Await `handler` for one record at a time, and commit after it, until the consumer is stopped."""
-        core = self._cores.get()
-        consumer = Consumer(core.connection, _InLoop(), topics, group, **options)
-        await core.run(partial(consumer.run, handler, at_most_once), consumer.stop)
+        """Await `handler` for each record in up to `concurrency` tasks, and commit after it, until it is stopped."""
+        await self._consume(topics, group, handler, dict(options), lists=False)
+
+    async def consume_batches(
+        self,
+        topics: Topics,
+        *,
+        group: str,
+        handler: Callable[[list[Record]], Awaitable[object]],
+        **options: Unpack[BatchOptions],
+    ) -> None:
+        """Like `consume`, but `handler` gets a list of up to `batch_size` consecutive records of one partition."""
+        await self._consume(topics, group, handler, dict(options), lists=True)
+
+    async def _consume(
+        self, topics: Topics, group: str, handler: Handler, options: dict[str, Any], *, lists: bool
+    ) -> None:
+        core, handling = self._cores.get(), take_handling(options, lists=lists)
+        consumer = Consumer(core.connection, _InLoop(), topics, group, handling, self._cores.pauses(group), **options)
+        await core.run(partial(consume, consumer, handler), consumer.stop)
+
+    def read(self, topic: str, **options: Unpack[ReadOptions]) -> AsyncGenerator[Record, None]:
+        """Return an asynchronous generator of a topic's records, without a group."""
+        self._cores.refuse_closed()
+        stop = self._cores.stop
+        return _read(Reader(self._cores.get().connection, stop, topic, **options), stop)
 
     async def transform(
         self,
@@ -93,7 +127,7 @@ class Client:
         """Like `consume`, but write what `handler` returns exactly once, in a transaction with the group's offsets."""
         core = self._cores.get()
         consumer = Consumer(core.connection, _InLoop(), topics, group, **options)
-        await core.run(Transformer(consumer, core.outbox, transactional_id, handler).run, consumer.stop)
+        await core.run(Transformer(consumer, self._cores.encoder, transactional_id, handler).run, consumer.stop)
 
     async def work(
         self,
@@ -115,10 +149,16 @@ class Client:
         await self._cores.get().create_topic(name, partitions, config, keep_existing)
 
     async def create_queue(
-        self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None, keep_existing: bool = False
+        self,
+        name: str,
+        *,
+        fifo: bool = False,
+        partitions: int = 1,
+        settings: Mapping[str, str] | None = None,
+        keep_existing: bool = False,
     ) -> None:
         """Create a queue unless it exists. An existing one never changes."""
-        await self._cores.get().create_queue(name, fifo, settings, keep_existing)
+        await self._cores.get().create_queue(name, fifo, partitions, settings, keep_existing)
 
     @property
     def channel(self) -> grpc.aio.Channel:
@@ -126,8 +166,20 @@ class Client:
         self._cores.refuse_closed()
         return self._channel
 
+    def pause(self, group: str, topic: str, *partitions: int) -> None:
+        """Start no further handler for these partitions, or for the whole topic, until `resume`. It does not wait."""
+        self._cores.pauses(group).set(topic, partitions, True)
+
+    def resume(self, group: str, topic: str, *partitions: int) -> None:
+        """Undo `pause`. For each partition, the last call that covers it counts."""
+        self._cores.pauses(group).set(topic, partitions, False)
+
+    def counters(self) -> Counters:
+        """Return this process's totals since the client was created. It never waits, and works after closing."""
+        return self._cores.counters()
+
     def stop(self) -> None:
-        """Ask all present and future consumers and workers to finish their running handlers and return."""
+        """Ask all present and future consumers, workers and readers to finish their running handlers and return."""
         self._cores.stop.set()
 
     def stop_on_signals(self) -> None:
@@ -161,10 +213,23 @@ class Client:
 
 
 async def _add(core: Core, outgoing: Outgoing) -> asyncio.Future[Published]:
-    result: asyncio.Future[Published] = asyncio.get_running_loop().create_future()
-    if admission := core.outbox.add(outgoing, result):
-        await asyncio.wrap_future(admission)
-    return result
+    result = core.outbox.add(outgoing)
+    future: asyncio.Future[Published] = await asyncio.wrap_future(result) if type(result) is Admission else result
+    return future
+
+
+async def _read(reader: Reader, stop: Stop) -> AsyncGenerator[Record, None]:
+    try:
+        while (item := await reader.next()) is not None:
+            if not isinstance(item, list):
+                await _InLoop().call(reader.notify, item)
+                continue
+            for record in item:
+                if stop.is_set():
+                    return
+                yield record
+    finally:
+        reader.close()
 
 
 class _InLoop:
@@ -172,6 +237,7 @@ class _InLoop:
         result = function(*arguments)
         return await result if inspect.isawaitable(result) else result
 
-    async def each(self, handler: Callable[[Record], Any], records: Iterator[Record]) -> None:
-        for record in records:
-            await self.call(handler, record)
+    async def each(self, handler: Handler, arguments: Iterator[Any]) -> None:
+        for argument in arguments:
+            if inspect.isawaitable(result := handler(argument)):
+                await result

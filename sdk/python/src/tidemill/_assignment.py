@@ -1,0 +1,191 @@
+"""One period in which a ConsumeStream reads a partition: its queued records, and what the broker has yet to learn."""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import chain, islice
+
+from ._records import Gap, Row, decode_gap, decode_row, to_record
+from ._retry import Attempts
+from ._stop import Stop, wait_for_event
+from ._stored import decode_batch
+from .v1 import messages_pb2 as pb
+
+# How many records are decoded at once for a handler of single records, or for an iterator.
+CHUNK = 2000
+
+
+class _Delivery:
+    """A copy of a PartitionDelivery. The original would keep its whole response in memory."""
+
+    def __init__(self, topic: str, partition: int, raw: pb.PartitionDelivery) -> None:
+        self.offset, self.next_offset, self.arrived = raw.offset, raw.next_offset, time.monotonic()
+        self.gap = decode_gap(topic, partition, raw.gap) if raw.HasField("gap") else None
+        self._batches = [(own.base_offset, own.batch) for own in raw.batches]
+        self._records = pb.RecordList(records=raw.records).records if raw.records else ()
+
+    def rows(self, place: str, processed: int) -> Iterator[Row]:
+        start, end = max(self.offset, processed), self.next_offset
+        if self._records:
+            return (decode_row(raw) for raw in self._records if raw.offset >= start)
+        return chain.from_iterable(decode_batch(place, base, batch, start, end) for base, batch in self._batches)
+
+
+class Assignment:
+    """It belongs to an event loop. While it is `running`, a handler's thread may advance `rows` and `processed`."""
+
+    def __init__(self, raw: pb.PartitionAssignment, changed: Callable[["Assignment", bool], None]) -> None:
+        """`changed` asks for an update to be sent: at once, or else soon."""
+        self.id, self.topic, self.partition = raw.id, raw.topic, raw.partition
+        self.record = partial(to_record, raw.topic, raw.partition)
+        """Returns a new Record for a row."""
+        self.until = raw.end if raw.HasField("end") else None
+        self.processed = self._first = self._reported = raw.offset
+        self.rows: deque[Row] = deque()
+        """The decoded records that are not processed yet."""
+        self.halted = Stop()
+        """Set when no further call may start."""
+        self.running = self.revoked = self.ended = False
+        self.waiting = False
+        """Whether it waits for a backoff or a dead letter."""
+        self.backing_off = False
+        """Whether that wait may be long, so that the records should stay on the broker."""
+        self.filling: asyncio.TimerHandle | None = None
+        """Ends the wait for a list to fill."""
+        self.attempts = Attempts()
+        self.singly_until = 0
+        """The end of the last list that has failed."""
+        self.gaps_until = 0
+        """The end of the last gap that the application knows."""
+        self._changed = changed
+        self._queued: deque[_Delivery] = deque()
+        self._opened: deque[tuple[int, float]] = deque()
+        self._decoding: Iterator[Row] | None = None
+        self._rewinds = 0
+        self._held = pb.PARTITION_ACTION_RESUME
+        self._actions: list[pb.PartitionAction] = []
+        self._failures, self._error, self._failing_at = 0, "", -1
+        self._committed, self._confirmation = -1, asyncio.Event()
+
+    def __str__(self) -> str:
+        return f"{self.topic}/{self.partition}"
+
+    def receive(self, delivery: pb.PartitionDelivery) -> None:
+        """Queue a delivery, unless the broker sent it before it knew of the last pause or back-off."""
+        if delivery.rewinds >= self._rewinds:
+            self._queued.append(_Delivery(self.topic, self.partition, delivery))
+
+    def has_work(self) -> bool:
+        """Return whether there is something to decode or to handle."""
+        return bool(self._queued or self._decoding or (self.rows and not self.filling))
+
+    def decode(self, count: int, *, across_deliveries: bool = False) -> Gap | None:
+        """Fill `rows` up to `count`. It stops at a new gap and returns that, until `gaps_until` covers it."""
+        while (missing := count - len(self.rows)) > 0:
+            if self._decoding is None:
+                if not self._queued or (self.rows and not across_deliveries):
+                    break
+                if (gap := self._queued[0].gap) and gap.end > self.gaps_until:
+                    return gap._replace(start=max(gap.start, self.gaps_until))
+                delivery = self._queued.popleft()
+                self._opened.append((delivery.next_offset, delivery.arrived))
+                self._decoding = delivery.rows(str(self), self.processed)
+            self.rows.extend(islice(self._decoding, missing))
+            if len(self.rows) < count:
+                self._decoding = None
+        self.settle()
+        return None
+
+    def first_arrived(self) -> float:
+        """Return when the first of `rows` arrived."""
+        return self._opened[0][1]
+
+    def advance(self, offset: int) -> None:
+        """Count everything before an offset as processed."""
+        rows = self.rows
+        while rows and rows[0][0] < offset:
+            rows.popleft()
+        self.processed = max(self.processed, offset)
+
+    def settle(self, *, at_once: bool = False) -> None:
+        """Pass the offsets that have no records, and have the progress reported."""
+        if self.rows:
+            self.advance(self.rows[0][0])
+        elif self._opened and self._decoding is None:
+            self.advance(self._opened[-1][0])
+        while self._opened and self._opened[0][0] <= self.processed:
+            self._opened.popleft()
+            at_once = True
+        self._changed(self, at_once)
+
+    def note_failure(self, text: str, offset: int = -1) -> None:
+        """Have a failure reported. The partition is failing until the record at `offset` is processed."""
+        self._failures, self._error, self._failing_at = self._failures + 1, text, offset
+        self._changed(self, False)
+
+    def hold(self, *, paused: bool) -> None:
+        """Leave the records on the broker during a pause or a long wait, and ask for them again afterwards."""
+        action = pb.PARTITION_ACTION_RESUME
+        if paused:
+            action = pb.PARTITION_ACTION_PAUSE
+        elif self.waiting and (self.backing_off or self._held != pb.PARTITION_ACTION_RESUME):
+            action = pb.PARTITION_ACTION_BACK_OFF
+        if action != self._held:
+            if action != pb.PARTITION_ACTION_RESUME:
+                self._drop()
+                self._rewinds += 1
+            self._held = action
+            self.send(action)
+
+    def send(self, action: pb.PartitionAction) -> None:
+        """Have an action sent at once."""
+        self._actions.append(action)
+        self._changed(self, True)
+
+    def updates(self) -> list[pb.PartitionUpdate]:
+        """Return what has changed since the last call."""
+        processed = self.processed
+        if processed == self._reported and not self._failures and not self._actions:
+            return []
+        actions = self._actions or [pb.PARTITION_ACTION_UNSPECIFIED]
+        updates = [pb.PartitionUpdate(assignment=self.id, action=action) for action in actions]
+        first = updates[0]
+        if processed > self._first:
+            first.processed = processed
+        if self._failures:
+            first.failures, first.error, first.failing = self._failures, self._error, processed <= self._failing_at
+        self._reported, self._failures, self._actions = processed, 0, []
+        return updates
+
+    def confirm(self, offset: int) -> None:
+        """Note a durable commit."""
+        self._committed = max(self._committed, offset)
+        self._confirmation.set()
+
+    async def is_committed(self, offset: int) -> bool:
+        """Wait until a commit covers an offset or the assignment has ended, and return whether it is covered."""
+        while self._committed < offset and not self.ended:
+            await wait_for_event(self._confirmation)
+        return self._committed >= offset
+
+    def stop_filling(self) -> None:
+        """End the wait for a list to fill."""
+        if self.filling:
+            self.filling.cancel()
+            self.filling = None
+
+    def end(self) -> None:
+        """Drop the records for good."""
+        self.ended = True
+        self.halted.set()
+        self._confirmation.set()
+        self._drop()
+
+    def _drop(self) -> None:
+        # A running handler's thread may still use the old `rows`.
+        self.rows, self._decoding = deque(), None
+        self._queued.clear()
+        self._opened.clear()
+        self.stop_filling()

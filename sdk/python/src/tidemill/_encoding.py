@@ -1,0 +1,100 @@
+"""Encodes each record once, so that a request is only the concatenation of its records."""
+
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from typing import TypeAlias
+
+from ._options import milliseconds
+from ._records import Bytes, Headers, copied, encode_headers
+from .v1.common_pb2 import Record
+from .v1.messages_pb2 import PublishRequest, RecordList
+from .v1.queues_pb2 import OutgoingMessage, SendRequest
+
+Target: TypeAlias = tuple[str, bool, int | None]
+"""Where a lane writes: a name, whether that is a queue, and the partition if the caller has named one."""
+Outgoing: TypeAlias = tuple[Target, bytes, int]
+"""A target, an encoded RecordList or SendRequest with one item, and the room that it takes."""
+
+# What each record counts beyond its encoding, so that tiny ones cannot pile up without limit.
+RECORD_OVERHEAD = 128
+# This keeps a request of 4 MiB within the broker's limit of 500,000 headers.
+HEADER_OVERHEAD = 8
+
+
+class Encoder:
+    """Any thread can use it."""
+
+    def __init__(self, traceparent: Callable[[], str | None] | None) -> None:
+        self._traceparent = traceparent
+
+    def record(
+        self,
+        topic: str,
+        value: Bytes | None,
+        *,
+        key: Bytes | None = None,
+        headers: Headers = (),
+        traceparent: str | None = None,
+        partition: int | None = None,
+        timestamp_ms: int = 0,
+    ) -> Outgoing:
+        """Encode a record for a topic. Appending its key and value directly is much cheaper than building a message."""
+        if partition is not None and not 0 <= partition < 1 << 31:
+            raise ValueError(f"invalid partition {partition}: it must be the index of a partition, from 0")
+        key, value = copied(key), copied(value)
+        if traceparent is None and self._traceparent:
+            traceparent = self._traceparent()
+        head, tail, overhead = b"", b"", RECORD_OVERHEAD
+        if key is not None:
+            head = _prefix(1, len(key)) + key
+        if value is None:
+            value = b""
+        else:
+            head += _prefix(2, len(value))
+        if headers or traceparent or timestamp_ms:
+            rest = Record(headers=encode_headers(headers or (), traceparent), timestamp_ms=timestamp_ms)
+            tail = rest.SerializeToString()
+            overhead += HEADER_OVERHEAD * len(rest.headers)
+        item = b"".join((_prefix(1, len(head) + len(value) + len(tail)), head, value, tail))
+        return (topic, False, partition), item, len(item) + overhead
+
+    def message(
+        self,
+        queue: str,
+        body: Bytes,
+        *,
+        key: Bytes | None = None,
+        headers: Headers = (),
+        traceparent: str | None = None,
+        delay: float | None = None,
+        ttl: float | None = None,
+        priority: int = 0,
+        dedup_id: str = "",
+    ) -> Outgoing:
+        """Encode a message for a queue."""
+        delay_ms, ttl_ms = milliseconds("delay", delay), milliseconds("ttl", ttl)
+        key, body = copied(key), body if isinstance(body, bytes) else memoryview(body).tobytes()
+        message = OutgoingMessage(
+            body=body, key=key, delay_ms=delay_ms, ttl_ms=ttl_ms, priority=priority, dedup_id=dedup_id
+        )
+        if traceparent is None and self._traceparent:
+            traceparent = self._traceparent()
+        if headers or traceparent:
+            message.headers.extend(encode_headers(headers or (), traceparent))
+        item = SendRequest(messages=[message]).SerializeToString()
+        return (queue, True, None), item, len(item) + RECORD_OVERHEAD + HEADER_OVERHEAD * len(message.headers)
+
+
+def publish_request(topic: str, items: Iterable[bytes], partition: int | None = None) -> PublishRequest:
+    """Return a request of `Publish` for encoded records."""
+    return PublishRequest(topic=topic, records=RecordList.FromString(b"".join(items)).records, partition=partition)
+
+
+@lru_cache(4096)
+def _prefix(field: int, length: int) -> bytes:
+    """Return the tag and the length that precede the bytes of a Protobuf field."""
+    prefix = [field << 3 | 2]
+    while length > 127:
+        prefix.append(length & 127 | 128)
+        length >>= 7
+    return bytes([*prefix, length])

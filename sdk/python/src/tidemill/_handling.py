@@ -1,0 +1,43 @@
+"""How a consumer calls its handler: the options that a transformation does not have."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from ._options import MAX_CONCURRENCY, check_range
+
+MAX_BATCH_SIZE = 100_000
+MAX_BATCH_WAIT = 60
+
+
+@dataclass(frozen=True)
+class Handling:
+    """Validated options. The defaults are those of `consume`."""
+
+    concurrency: int = 1
+    at_most_once: bool = False
+    dead_letter_topic: str = ""
+    max_attempts: int = 5
+    batch_size: int = 0
+    """0 if the handler takes single records."""
+    batch_wait: float = 0.1
+
+
+def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
+    """Remove the fields of Handling from a consumer's keyword arguments, and validate them."""
+    given = {name: value for name in Handling.__annotations__ if (value := options.pop(name, None)) is not None}
+    handling = Handling(**({"batch_size": 500} | given if lists else given))
+    check_range("concurrency", handling.concurrency, 1, MAX_CONCURRENCY)
+    check_range("max_attempts", handling.max_attempts, 1, (1 << 32) - 1)
+    if lists:
+        check_range("batch_size", handling.batch_size, 1, MAX_BATCH_SIZE)
+        if not isinstance(handling.batch_wait, int | float) or not 0 <= handling.batch_wait <= MAX_BATCH_WAIT:
+            raise ValueError(f"invalid batch_wait {handling.batch_wait!r}: it must be 0 to {MAX_BATCH_WAIT} seconds")
+    elif names := sorted(given.keys() & {"batch_size", "batch_wait"}):
+        raise ValueError(f"{names[0]} needs a handler of lists: call consume_batches")
+    if not isinstance(handling.dead_letter_topic, str):
+        raise ValueError(f"invalid dead_letter_topic {handling.dead_letter_topic!r}: it must be the name of a topic")
+    if "max_attempts" in given and not handling.dead_letter_topic:
+        raise ValueError("max_attempts needs a dead_letter_topic: without one, a record is retried until it succeeds")
+    if handling.at_most_once and handling.dead_letter_topic:
+        raise ValueError("at_most_once cannot have a dead_letter_topic, because it commits each record first")
+    return handling
