@@ -127,6 +127,12 @@ class BlockingTest(unittest.TestCase):
         self.assertEqual(next(self.client.read("lists", partition=1, offset=4)).value, b"9")
         self.assertEqual(self.client.counters()[:3], (20, 0, 19))
 
+    def test_a_queue_can_read_an_existing_topic(self):
+        self.client.create_topic("source", partitions=3)
+        self.client.create_queue("on-source", fifo=True, settings={"queue.topics": "source"})
+        queue = QueuesStub(self.client.channel).DescribeQueue(DescribeQueueRequest(name="on-source"))
+        self.assertEqual((queue.topics, queue.partitions), (["source"], 3))
+
     def test_a_fifo_key_keeps_its_order_after_a_failure(self):
         self.client.create_queue("fifo", fifo=True, partitions=2, settings={"queue.lease.ms": "600000"})
         for body in (b"0", b"1", b"2"):

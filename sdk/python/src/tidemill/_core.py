@@ -129,7 +129,9 @@ class Core:
     ) -> None:
         """Create a queue unless it exists."""
         check_range("partitions", partitions, 1, MAX_PARTITION)
-        request = CreateQueueRequest(name=name, fifo=fifo, partitions=partitions, settings=settings, **_if_exists(keep))
+        request = CreateQueueRequest(name=name, fifo=fifo, settings=settings, **_if_exists(keep))
+        # A queue on existing topics refuses any number of partitions, and 0 means 1 for the others.
+        request.partitions = partitions if partitions > 1 else 0
         await self._create(lambda s: s.queues.CreateQueue(request, timeout=REQUEST_TIMEOUT))
 
     async def _create(self, send: Callable[[Stubs], Awaitable[object]]) -> None:
