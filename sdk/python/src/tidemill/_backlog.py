@@ -59,11 +59,18 @@ class Batch:
         return positions if self._indexes is None else [self._indexes[position] for position in positions]
 
 
+class Share:
+    """The room that the lanes of one topic or queue hold together."""
+
+    def __init__(self) -> None:
+        self.held = 0
+
+
 class Backlog:
     """The batches of one target, oldest first. The outbox's lock guards changes to it."""
 
-    def __init__(self, target: Target, lock: threading.Lock) -> None:
-        self.target, self._lock = target, lock
+    def __init__(self, target: Target, share: Share, lock: threading.Lock) -> None:
+        self.target, self.share, self._lock = target, share, lock
         self.batches: deque[Batch] = deque()
         self.open: Batch | None = None
         """The last batch, while it takes further records."""

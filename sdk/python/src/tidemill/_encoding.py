@@ -41,7 +41,8 @@ class Encoder:
         """Encode a record for a topic. Appending its key and value directly is much cheaper than building a message."""
         if partition is not None and not 0 <= partition < 1 << 31:
             raise ValueError(f"invalid partition {partition}: it must be the index of a partition, from 0")
-        key, value = copied(key), copied(value)
+        if type(key) is not bytes or type(value) is not bytes:
+            key, value = copied(key), copied(value)
         if traceparent is None and self._traceparent:
             traceparent = self._traceparent()
         head, tail, overhead = b"", b"", RECORD_OVERHEAD

@@ -4,10 +4,11 @@ import asyncio
 import concurrent.futures
 import threading
 import time
+import weakref
 from collections import deque
 from typing import Any, TypeAlias
 
-from ._backlog import MAX_REQUEST_BYTES, PIPELINE_BYTES, Backlog, Batch
+from ._backlog import MAX_REQUEST_BYTES, PIPELINE_BYTES, Backlog, Batch, Share
 from ._connection import Connection
 from ._encoding import Outgoing, Target
 from ._errors import Closed, Error
@@ -43,7 +44,7 @@ class Outbox:
         self._lock = threading.Lock()
         self._lanes: dict[Target, Lane] = {}
         self._held = 0
-        self._held_by: dict[_Destination, int] = {}
+        self._shares: weakref.WeakValueDictionary[_Destination, Share] = weakref.WeakValueDictionary()
         self._waiting: dict[_Destination, deque[Admission]] = {}
         self._closed = False
         self._progress = asyncio.Event()
@@ -55,15 +56,15 @@ class Outbox:
             error = Error("MESSAGE_TOO_LARGE", f"the record is larger than {MAX_RECORD_BYTES} bytes")
             warn_of_failure(target[0], 1, error)
             return self._refuse(error)
-        destination = target[:2]
         with self._lock:
             if self._closed:
                 raise Closed
-            if destination not in self._waiting and self._has_room(destination, size):
-                return self._accept(destination, target, item, size)
+            is_plenty = not self._waiting and self._held + size <= MAX_HELD_BYTES
+            if is_plenty or (target[:2] not in self._waiting and self._has_room(target[:2], size)):
+                return self._accept(target, item, size)
             self._runtime.refuse_waiting()
             admission = Admission(outgoing)
-            self._waiting.setdefault(destination, deque()).append(admission)
+            self._waiting.setdefault(target[:2], deque()).append(admission)
         admission.add_done_callback(lambda own: self._runtime.soon(self._admit) if own.cancelled() else None)
         return admission
 
@@ -128,12 +129,14 @@ class Outbox:
     def _has_room(self, destination: _Destination, size: int) -> bool:
         if (total := self._held + size) <= MAX_HELD_BYTES:
             return True
-        return total <= MAX_HELD_WITH_RESERVES_BYTES and self._held_by.get(destination, 0) < RESERVE_BYTES
+        share = self._shares.get(destination)
+        return total <= MAX_HELD_WITH_RESERVES_BYTES and (share is None or share.held < RESERVE_BYTES)
 
-    def _accept(self, destination: _Destination, target: Target, item: bytes, size: int) -> Any:
+    def _accept(self, target: Target, item: bytes, size: int) -> Any:
         """Put a record in its lane, and return its future. The caller has the lock."""
         if (lane := self._lanes.get(target)) is None:
-            lane = self._lanes[target] = Lane(self._connection, Backlog(target, self._lock), self._timeout)
+            share = self._shares.setdefault(target[:2], Share())
+            lane = self._lanes[target] = Lane(self._connection, Backlog(target, share, self._lock), self._timeout)
         backlog = lane.backlog
         is_idle, batch = not backlog.batches, backlog.open
         if batch is None or batch.size + size > MAX_REQUEST_BYTES:
@@ -146,7 +149,7 @@ class Outbox:
         batch.size += size
         backlog.added += size
         self._held += size
-        self._held_by[destination] = self._held_by.get(destination, 0) + size
+        backlog.share.held += size
         if is_idle:
             self._runtime.soon(self._start, lane)
         elif encoded < PIPELINE_BYTES <= batch.encoded:
@@ -160,7 +163,7 @@ class Outbox:
             for destination, waiters in list(self._waiting.items()):
                 while waiters and (waiters[0].cancelled() or self._has_room(destination, waiters[0].outgoing[2])):
                     if (admission := waiters.popleft()).set_running_or_notify_cancel():
-                        admitted.append((admission, self._accept(destination, *admission.outgoing)))
+                        admitted.append((admission, self._accept(*admission.outgoing)))
                 if not waiters:
                     del self._waiting[destination]
         for admission, future in admitted:
@@ -179,7 +182,7 @@ class Outbox:
             lane.task = self._runtime.loop.create_task(self._drain(lane))
 
     async def _drain(self, lane: Lane) -> None:
-        idle, backlog, destination = False, lane.backlog, lane.backlog.target[:2]
+        idle, backlog = False, lane.backlog
         while not idle:
             await lane.deliver()
             # The records keep their room until then, so slow callbacks cannot let results pile up.
@@ -187,8 +190,7 @@ class Outbox:
             with self._lock:
                 size = backlog.batches.popleft().size
                 self._held -= size
-                if left := self._held_by.pop(destination) - size:
-                    self._held_by[destination] = left
+                backlog.share.held -= size
                 backlog.finished += size
                 idle = not backlog.batches
             self._admit()

@@ -17,8 +17,6 @@ from ._runtime import Runtime
 Outcome: TypeAlias = tuple[int, int, str] | Error
 """The fields of a record's Published, or its error."""
 
-_FUTURE_STATE = frozenset(vars(concurrent.futures.Future()))
-
 
 class Results(Protocol):
     """The results of the records that were accepted for one request."""
@@ -87,14 +85,17 @@ class _SharedResults:
         return BlockingResult(self, len(self.outcomes) - 1)
 
     def settle(self, indexes: Sequence[int], outcomes: Sequence[Outcome]) -> None:
+        lock, known, callbacks = self.lock, self.outcomes, self.callbacks
         # One at a time, so that a callback that is added meanwhile cannot overtake those of earlier records.
         for index, outcome in zip(indexes, outcomes, strict=True):
-            with self.lock:
-                self.outcomes[index] = outcome
-                waiting = self.callbacks.pop(index, ())
+            with lock:
+                known[index] = outcome
+                waiting = callbacks.pop(index, ())
             for callback in waiting[1:]:
                 try:
-                    _call_back(callback, waiting[0])
+                    callback(waiting[0])
+                except Exception:
+                    _log_failed_callback(waiting[0])
                 except BaseException as error:
                     # SystemExit must not leave the other futures unresolved.
                     log.warning("a future's callback raised %r", error)
@@ -115,9 +116,7 @@ class BlockingResult(concurrent.futures.Future[Published]):
     def __init__(self, results: _SharedResults, index: int) -> None:
         self._results, self._index = results, index
 
-    def __getattr__(self, name: str) -> Any:
-        if name not in _FUTURE_STATE:
-            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+    def _state_of_ordinary_future(self, name: str) -> Any:
         ordinary: concurrent.futures.Future[Published] = concurrent.futures.Future()
         ordinary.set_running_or_notify_cancel()
         results, index = self._results, self._index
@@ -162,7 +161,10 @@ class BlockingResult(concurrent.futures.Future[Published]):
                 earlier = results.callbacks.get(index)
                 results.callbacks[index] = (*earlier, fn) if earlier else (self, fn)
                 return
-        _call_back(fn, self)
+        try:
+            fn(self)
+        except Exception:
+            _log_failed_callback(self)
 
     def _hidden(self) -> "BlockingResult":
         """Note that the application never gets this future, and so cannot add a callback."""
@@ -179,6 +181,20 @@ class BlockingResult(concurrent.futures.Future[Published]):
         """Raise an error in a forked child, where nothing would ever resolve this future."""
         if (runtime := self._results.reporter.runtime).forked:
             runtime.refuse_waiting()
+
+
+class _OnFirstUse:
+    """Stands for an attribute of Future until a BlockingResult has its own. `__getattr__` would slow all others."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __get__(self, future: BlockingResult | None, _owner: object = None) -> Any:
+        return self if future is None else future._state_of_ordinary_future(self._name)
+
+
+for _name in vars(concurrent.futures.Future()):
+    setattr(BlockingResult, _name, _OnFirstUse(_name))
 
 
 class LoopReporter:
@@ -223,9 +239,6 @@ def _complete(future: "asyncio.Future[Published] | concurrent.futures.Future[Pub
         future.set_exception(outcome)
 
 
-def _call_back(callback: Callable[[Any], object], future: BlockingResult) -> None:
-    try:
-        callback(future)
-    except Exception:
-        # This is where an ordinary future logs it.
-        logging.getLogger("concurrent.futures").exception("exception calling callback for %r", future)
+def _log_failed_callback(future: BlockingResult) -> None:
+    """Log the current exception as an ordinary future would."""
+    logging.getLogger("concurrent.futures").exception("exception calling callback for %r", future)
