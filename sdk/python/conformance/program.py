@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
+from datetime import datetime, timezone
 from functools import partial
 from typing import Any
 
@@ -121,26 +122,80 @@ def publish(client: tidemill.Client, arguments: Arguments) -> None:
         emit("closed", ok=not failed.is_set())
 
 
+def given(arguments: Arguments, *names: str) -> dict[str, Any]:
+    """Return the arguments that set the options of the same names."""
+    return {name: arguments[name] for name in names if arguments.get(name) is not None}
+
+
+def failure(arguments: Arguments) -> Exception:
+    kind = tidemill.Reject if arguments.get("reject") else ValueError
+    return kind(arguments.get("fail_text", "the handler was told to fail"))
+
+
+def place(record: tidemill.Record) -> dict[str, Any]:
+    return {"topic": record.topic, "partition": record.partition, "offset": record.offset}
+
+
+def report_gap(gap: tidemill.Gap) -> None:
+    emit("gap", topic=gap.topic, partition=gap.partition)
+
+
 def consume(client: tidemill.Client, arguments: Arguments) -> None:
-    fails = failures(arguments)
+    fails, group, has_lists = failures(arguments), arguments["group"], "batch_size" in arguments
+    running: set[int] = set()
 
-    def handle(record: tidemill.Record) -> None:
-        if pause := arguments.get("handler_ms"):
-            time.sleep(pause / 1000)
-        fields = {"topic": record.topic, "partition": record.partition, "offset": record.offset, **value_fields(record)}
-        if fails(fields["value"]):
-            emit("failed", **fields)
-            raise ValueError("the handler was told to fail")
-        emit("handled", **fields)
+    def handle(records: list[tidemill.Record]) -> None:
+        running.add(threading.get_ident())
+        try:
+            if arguments.get("report_starts"):
+                emit("started", **place(records[0]), running=len(running))
+            if pause := arguments.get("handler_ms"):
+                time.sleep(pause / 1000)
+            described = [place(record) | value_fields(record) for record in records]
+            if bad := next((fields for fields in described if fails(fields["value"])), None):
+                emit("failed", **bad)
+                raise failure(arguments)
+            if has_lists:
+                emit("batch", **place(records[0]), count=len(records))
+            for fields in described:
+                emit("handled", **fields)
+        finally:
+            running.remove(threading.get_ident())
 
-    client.consume(
-        re.compile(arguments["pattern"]) if arguments.get("pattern") else arguments["topics"],
-        group=arguments["group"],
-        handler=handle,
-        on_error=lambda _error, _record: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY,
-        on_gap=lambda gap: emit("gap", topic=gap.topic, partition=gap.partition),
-        wait_for_creation=arguments.get("wait_for_creation", False),
-    )
+    def obey(line: str) -> None:
+        command = json.loads(line)
+        call, event = {"pause": (client.pause, "paused"), "resume": (client.resume, "resumed")}[command["command"]]
+        call(group, command["topic"], *command.get("partitions") or ())
+        emit(event)
+
+    if arguments.get("paused"):
+        client.pause(group, arguments["topics"][0], *arguments["paused"])
+    if arguments.get("commands"):
+        threading.Thread(target=for_each_line, args=[obey], daemon=True).start()
+    topics = re.compile(arguments["pattern"]) if arguments.get("pattern") else arguments["topics"]
+    options = given(arguments, "concurrency", "batch_size", "dead_letter_topic", "max_attempts", "name", "instance")
+    options |= given(arguments, "at_most_once", "wait_for_creation")
+    options["on_error"] = lambda *_: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
+    options["on_gap"] = report_gap
+    if "batch_wait_ms" in arguments:
+        options["batch_wait"] = arguments["batch_wait_ms"] / 1000
+    if has_lists:
+        client.consume_batches(topics, group=group, handler=handle, **options)
+    else:
+        client.consume(topics, group=group, handler=lambda record: handle([record]), **options)
+
+
+def read(client: tidemill.Client, arguments: Arguments) -> None:
+    options = given(arguments, "partition", "offset", "until_end")
+    if arguments.get("since_ms") is not None:
+        options["start"] = datetime.fromtimestamp(arguments["since_ms"] / 1000, timezone.utc)
+    elif arguments.get("latest"):
+        options["start"] = "latest"
+    records = client.read(arguments["topic"], on_gap=report_gap, **options)
+    for record in itertools.islice(records, arguments.get("limit")):
+        headers = [(name, None if raw is None else raw.decode(errors="replace")) for name, raw in record.headers]
+        emit("record", **place(record), timestamp_ms=record.timestamp_ms, headers=headers, **value_fields(record))
+    emit("end")
 
 
 def work(client: tidemill.Client, arguments: Arguments) -> None:
@@ -153,13 +208,13 @@ def work(client: tidemill.Client, arguments: Arguments) -> None:
             emit("cancelled", **fields)
         elif fails(fields["value"]):
             emit("failed", **fields)
-            raise (tidemill.Reject if arguments.get("reject") else ValueError)("the handler was told to fail")
+            raise failure(arguments)
         else:
             emit("handled", **fields)
 
     lease = arguments["lease_ms"] / 1000 if arguments.get("lease_ms") else None
-    concurrency, wait = arguments.get("concurrency", 1), arguments.get("wait_for_creation", False)
-    client.work(arguments["queue"], handler=handle, concurrency=concurrency, lease=lease, wait_for_creation=wait)
+    options = given(arguments, "concurrency", "name", "prefetch", "wait_for_creation")
+    client.work(arguments["queue"], handler=handle, lease=lease, **options)
 
 
 def transform(client: tidemill.Client, arguments: Arguments) -> None:
@@ -174,10 +229,10 @@ def transform(client: tidemill.Client, arguments: Arguments) -> None:
 
 def create(client: tidemill.Client, arguments: Arguments) -> None:
     settings, keep = arguments.get("settings"), arguments.get("keep_existing", False)
+    partitions = arguments.get("partitions", 1)
     if "queue" in arguments:
-        client.create_queue(arguments["queue"], settings=settings, keep_existing=keep)
+        client.create_queue(arguments["queue"], partitions=partitions, settings=settings, keep_existing=keep)
     else:
-        partitions = arguments.get("partitions", 1)
         client.create_topic(arguments["topic"], partitions=partitions, config=settings, keep_existing=keep)
     emit("created")
 
@@ -194,33 +249,91 @@ def errors(client: tidemill.Client, _arguments: Arguments) -> None:
     for_each_line(commit)
 
 
+class Measurement:
+    """Times the records of one half of `bench`, after its warm-up."""
+
+    def __init__(self, arguments: Arguments) -> None:
+        self._records, self._announces = arguments["records"], "phase" in arguments
+        self.rate = self.cpu_us = self._started = self._cpu = 0.0
+
+    def start(self) -> None:
+        if self._announces:
+            emit("measuring")
+        self._started, self._cpu = time.monotonic(), time.process_time()
+
+    def stop(self) -> None:
+        self.rate = self._records / (time.monotonic() - self._started)
+        self.cpu_us = (time.process_time() - self._cpu) * 1e6 / self._records
+
+
 def bench(client: tidemill.Client, arguments: Arguments) -> None:
-    topic, total, value = arguments["topic"], arguments["records"], b"x" * arguments["size"]
+    topic, value, phase = arguments["topic"], b"x" * arguments["size"], arguments.get("phase")
+    warmup, seen = arguments.get("warmup", 0), 0
+    total = warmup + arguments["records"]
+    publishing, consuming = Measurement(arguments), Measurement(arguments)
     failed: list[BaseException] = []
 
     def check(future: Future[tidemill.Published]) -> None:
         if error := future.exception():
             failed.append(error)
 
-    started = time.monotonic()
-    for number in range(total):
-        client.publish_async(topic, value, key=b"%d" % number).add_done_callback(check)
-    client.flush()
-    published, seen = time.monotonic(), itertools.count(1)
-    if failed:
-        raise failed[0]
+    def write(numbers: range) -> None:
+        for number in numbers:
+            client.publish_async(topic, value, key=b"%d" % number).add_done_callback(check)
+        client.flush()
+        if failed:
+            raise failed[0]
 
     def count(_record: tidemill.Record) -> None:
-        if next(seen) == total:
-            emit("rate", publish=total / (published - started), consume=total / (time.monotonic() - published))
+        nonlocal seen
+        seen += 1
+        if seen == warmup:
+            consuming.start()
+        elif seen == total:
+            consuming.stop()
             client.stop()
 
-    client.consume(topic, group=arguments["group"], handler=count)
+    if phase != "consume":
+        write(range(warmup))
+        publishing.start()
+        write(range(warmup, total))
+        publishing.stop()
+    if phase != "publish":
+        if not warmup:
+            consuming.start()
+        client.consume(topic, group=arguments["group"], handler=count)
+        if seen < total:
+            return
+    cpu = {"cpu_us": publishing.cpu_us + consuming.cpu_us} if phase else {}
+    emit("rate", publish=publishing.rate, consume=consuming.rate, **cpu)
+
+
+def bench_work(client: tidemill.Client, arguments: Arguments) -> None:
+    total, lock = arguments["records"], threading.Lock()
+    last: dict[bytes | None, int] = {}
+    started, handled, out_of_order = 0.0, 0, 0
+
+    def handle(message: tidemill.Message) -> None:
+        nonlocal started, handled, out_of_order
+        started = started or time.monotonic()
+        time.sleep(arguments["handler_ms"] / 1000)
+        number = int(re.split(rb"\D", message.body, maxsplit=1)[0])
+        with lock:
+            out_of_order += number <= last.get(message.key, -1)
+            last[message.key] = number
+            handled += 1
+            if handled == total:
+                emit("rate", work=total / (time.monotonic() - started), out_of_order=out_of_order)
+                client.stop()
+
+    client.work(arguments["queue"], handler=handle, **given(arguments, "concurrency", "prefetch"))
 
 
 def main() -> None:
     arguments = json.loads(sys.argv[1])
-    roles = {role.__name__: role for role in (publish, consume, work, transform, create, errors, bench)}
+    roles = {
+        role.__name__: role for role in (publish, consume, read, work, transform, create, errors, bench, bench_work)
+    }
     options = tidemill.ConnectOptions()
     if "delivery_timeout_ms" in arguments:
         options["delivery_timeout"] = arguments["delivery_timeout_ms"] / 1000
@@ -235,6 +348,8 @@ def main() -> None:
             signal.signal(signal.SIGTERM, terminate)
             emit("ready")
             roles[arguments["role"]](client, arguments)
+        if arguments.get("report_counters"):
+            emit("counters", **client.counters()._asdict())
     except tidemill.Error as error:
         print(f"error: {error}", file=sys.stderr)
         emit("error", **error_fields(error))
