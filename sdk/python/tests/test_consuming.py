@@ -177,14 +177,16 @@ class ConsumingTest(FakeTest):
         stream.end()
         self.assertEqual(self.consumer.exception(TIMEOUT).code, "INVALID_BATCH")
 
-    def test_a_failed_last_commit_is_an_error(self):
+    def test_a_failed_last_commit_is_a_warning(self):
         stream = self.start()
         stream.send(assigned=assigned(1), deliveries=[delivery(1, 0, b"a")])
         self.expect(b"a")
         self.client.stop()
         stream.drain()
-        stream.fail("UNAVAILABLE", "NOT_READY", retryable=True)
-        self.assertEqual(self.consumer.exception(TIMEOUT).code, "NOT_READY")
+        with self.assertLogs("tidemill", "WARNING") as logs:
+            stream.fail("UNAVAILABLE", "NOT_READY", retryable=True)
+            self.consumer.result(TIMEOUT)
+        self.assertIn("delivered again", logs.output[-1])
 
     def test_an_interruption_commits_the_earlier_records(self):
         def serve():

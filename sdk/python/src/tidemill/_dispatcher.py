@@ -102,7 +102,6 @@ class _Dispatcher:
                 await self._slots.join()
                 if last := await stream.finish():
                     warn_of_last_commit(last)
-                    self._failure = self._failure or last
         stream.close()
         self._slots.clear()
         self._stream = None

@@ -21,7 +21,10 @@ public final class DeadLetters {
 
   static void consume(Client client, String topic, String group) throws InterruptedException {
     var options =
-        ConsumeOptions.topics(topic).group(group).deadLetterTopic(topic + "-dead").maxAttempts(1000);
+        ConsumeOptions.topics(topic)
+            .group(group)
+            .deadLetterTopic(topic + "-dead")
+            .maxAttempts(1000);
     client.consume(options, DeadLetters::handle).await();
   }
 

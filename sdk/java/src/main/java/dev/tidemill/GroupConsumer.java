@@ -149,9 +149,10 @@ final class GroupConsumer implements Runnable {
       return;
     } else if (!feed.ended()) {
       String text = "the broker did not confirm the last commit within 15 seconds";
-      throw TidemillException.local("DEADLINE_EXCEEDED", true, text);
+      TokenConsumer.commitFailed(TidemillException.local("DEADLINE_EXCEEDED", true, text));
     } else if (error != null || !open) {
-      throw Objects.requireNonNullElseGet(error, TidemillException::streamEnded);
+      TokenConsumer.commitFailed(
+          Objects.requireNonNullElseGet(error, TidemillException::streamEnded));
     }
   }
 

@@ -199,12 +199,17 @@ final class TokenConsumer {
         var result = Backoff.retry(signal, () -> inbox.ended() && limit.passed(), request);
         usable &= result.getRefusedCount() == 0;
       } catch (TidemillException error) {
-        if (!error.retryable() && !MEMBERSHIP_LOST.contains(error.code())) {
-          throw error;
-        }
-        Log.warn("cannot commit, so some records will be delivered again: " + error.getMessage());
+        commitFailed(error);
         usable = false;
       }
     }
+  }
+
+  /** Only warns if the group can continue from its earlier commit, and otherwise throws. */
+  static void commitFailed(TidemillException error) {
+    if (!error.retryable() && !MEMBERSHIP_LOST.contains(error.code())) {
+      throw error;
+    }
+    Log.warn("cannot commit, so some records will be delivered again: " + error.getMessage());
   }
 }

@@ -167,7 +167,7 @@ class ConsumerTest {
   }
 
   @Test
-  void aStopReportsTheRunningCallAndFailsIfTheCommitDoes() throws Exception {
+  void aStopReportsTheRunningCallAndOnlyWarnsIfTheBrokerIsUnavailable() throws Exception {
     Subscription consumer = client.consume(options, this::handle);
     FakeStream stream = broker.streams.take().assign(1);
     stream.end = Status.UNAVAILABLE;
@@ -175,7 +175,7 @@ class ConsumerTest {
     expectCalls("slow");
     consumer.stop();
     slow.release();
-    assertEquals("NOT_READY", assertThrows(TidemillException.class, consumer::await).code());
+    consumer.await();
     assertEquals(1, stream.processed(0));
   }
 
