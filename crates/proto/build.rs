@@ -38,6 +38,7 @@ const BYTES: &[&str] = &[
     ".tidemill.bookie.v1.RecoveryAddRequest.entries",
     ".tidemill.v1.ProduceRequest.batches",
     ".tidemill.v1.ProduceFrame.batches",
+    ".tidemill.v1.PublishBatchRequest.records",
     ".tidemill.v1.FetchedBatch.batch",
     ".tidemill.v1.Record",
     ".tidemill.v1.Header",

@@ -47,14 +47,18 @@ pub(crate) fn policy() -> Result<Policy, prost::DecodeError> {
 /// What a method such as `tidemill.v1.Producer/Produce` carries.
 pub(crate) fn traffic(method: &str) -> Traffic {
     let (streams, writes, reads) = match method.strip_prefix("tidemill.v1.").unwrap_or_default() {
-        "Producer/Produce" | "Messages/Publish" | "Queues/Send" | "Exchanges/Publish" => (false, true, false),
+        "Producer/Produce"
+        | "Messages/Publish"
+        | "Messages/PublishBatch"
+        | "Queues/Send"
+        | "Exchanges/Publish" => (false, true, false),
         "Producer/ProduceStream" => (true, true, false),
         "Consumer/Fetch"
         | "Messages/Consume"
         | "Queues/Receive"
         | "Schemas/GetSchema"
         | "Schemas/ListSchemas" => (false, false, true),
-        "Consumer/FetchStream" | "Queues/ReceiveStream" => (true, false, true),
+        "Consumer/FetchStream" | "Messages/ConsumeStream" | "Queues/ReceiveStream" => (true, false, true),
         "Groups/Subscribe" => (true, false, false),
         _ => (false, false, false),
     };
@@ -78,7 +82,7 @@ mod tests {
     #[test]
     fn every_method_with_its_own_quota_rule_is_an_operation() {
         let operations = policy().unwrap().operations;
-        assert_eq!(operations.iter().filter(|(_, traffic)| *traffic != Traffic::default()).count(), 13);
+        assert_eq!(operations.iter().filter(|(_, traffic)| *traffic != Traffic::default()).count(), 15);
         assert!(operations.iter().any(|(name, _)| name == "grpc.health.v1.Health/Check"));
     }
 }

@@ -143,7 +143,7 @@ pub(crate) async fn start(
     let queues = QueuesServer::new(QueuesService(slot.clone())).accept_compressed(Gzip);
     let router = Routes::default()
         .add_service(WithLargeMethod {
-            path: PUBLISH,
+            paths: &PUBLISH,
             large: messages.clone().max_decoding_message_size(MAX_PUBLISH),
             others: messages.max_decoding_message_size(MAX_MESSAGE),
         })
@@ -154,7 +154,7 @@ pub(crate) async fn start(
             PRODUCE_STREAM,
         ))
         .add_service(WithLargeMethod {
-            path: SEND,
+            paths: &[SEND],
             large: queues.clone().max_decoding_message_size(MAX_SEND),
             others: queues.max_decoding_message_size(MAX_MESSAGE),
         })

@@ -75,8 +75,12 @@ pub fn check_stored(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchE
     Ok(header)
 }
 
-/// Size limit, length and CRC.
-pub(crate) fn intact(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
+/// Checks only the size limit, the length and the CRC. That is enough to pass a stored batch on, whose base offset is still
+/// whatever its producer sent.
+///
+/// # Errors
+/// As [`check()`], for these three.
+pub fn intact(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(batch)?;
     let size = header.size();
     if size > limits.batch {

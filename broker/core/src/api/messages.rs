@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemill_partition_log::Gap;
+use tidemill_partition_log::{Gap, StoredBatch};
+use tidemill_record::Compression;
 use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt};
 
 use super::{
@@ -53,6 +54,8 @@ pub struct ConsumeRequest {
     pub revoke_timeout: Option<Duration>,
     /// Makes the group member static.
     pub instance: Option<String>,
+    /// The group member's name, for people.
+    pub member_name: Option<String>,
     /// Exact start positions as topic, partition and offset. Only without a group.
     pub offsets: Vec<(String, u32, Offset)>,
     /// Which records of transactions to return.
@@ -106,4 +109,130 @@ pub struct RefusedPartition {
     pub partition: u32,
     /// Why it was refused.
     pub error: RequestError,
+}
+
+/// Starts a stream whose partitions are independent, and whose client reports its progress on the stream.
+#[derive(Clone, Debug, Default)]
+pub struct ConsumeStreamStart {
+    /// What to read. Its limits on responses and on uncommitted records are ignored, and it must have no filter.
+    pub consume: ConsumeRequest,
+    /// The stream pauses at this many unprocessed bytes, and a partition at a quarter of them; `None` selects the default.
+    pub window_bytes: Option<u32>,
+    /// The compressions of the batches that the client can decode.
+    pub batch_codecs: Vec<Compression>,
+    /// Without a group and with one topic: the partitions to read. Empty: all.
+    pub partitions: Vec<u32>,
+    /// Without a group: end once every partition is delivered up to its present end.
+    pub until_end: bool,
+    /// With `until_end`: ends that replace the present ones, as topic, partition and offset.
+    pub ends: Vec<(String, u32, Offset)>,
+}
+
+/// A request on such a stream.
+#[derive(Clone, Debug, Default)]
+pub struct ConsumeProgress {
+    /// They are applied in order.
+    pub updates: Vec<PartitionUpdate>,
+    /// Commit without the usual delay.
+    pub commit_now: bool,
+}
+
+/// What the client reports about one assignment.
+#[derive(Clone, Debug, Default)]
+pub struct PartitionUpdate {
+    /// The [`PartitionAssignment::id`].
+    pub assignment: u64,
+    /// Everything before this offset is processed.
+    pub processed: Option<Offset>,
+    /// How often the handler has failed since the previous update.
+    pub failures: u32,
+    /// The text of the last failure.
+    pub error: String,
+    /// Whether the last failure was at the first unprocessed record.
+    pub failing: bool,
+    /// It is applied last.
+    pub action: Option<PartitionAction>,
+}
+
+/// Changes whether a partition is delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartitionAction {
+    /// Return to the first unprocessed record, and deliver nothing. The application has asked for that.
+    Pause,
+    /// The same while the client waits to retry a record.
+    BackOff,
+    /// Deliver again.
+    Resume,
+    /// Commit the progress of a revoked partition, and let it move.
+    Release,
+}
+
+/// A response on such a stream. Its fields apply in their order.
+#[derive(Clone, Debug, Default)]
+pub struct Delivered {
+    /// Partitions that the stream starts to read.
+    pub assigned: Vec<PartitionAssignment>,
+    /// Those of one assignment are in offset order.
+    pub deliveries: Vec<PartitionDelivery>,
+    /// Commits that are durable, as assignment and offset.
+    pub committed: Vec<(u64, Offset)>,
+    /// Assignments that the client must release.
+    pub revoked: Vec<u64>,
+    /// Assignments that have ended without a release.
+    pub lost: Vec<u64>,
+    /// As [`Consumed::failures`].
+    pub failures: Vec<(String, u32, RequestError)>,
+}
+
+/// One period in which a stream reads a partition.
+#[derive(Clone, Debug)]
+pub struct PartitionAssignment {
+    /// Unique within the stream, and never 0.
+    pub id: u64,
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: u32,
+    /// The first offset to read.
+    pub offset: Offset,
+    /// The offset before which reading ends, if there is one.
+    pub end: Option<Offset>,
+    /// Whether the client has known another topic by this name.
+    pub recreated: bool,
+}
+
+/// Consecutive offsets of one assignment. It has batches, records or neither.
+#[derive(Clone, Debug, Default)]
+pub struct PartitionDelivery {
+    /// The [`PartitionAssignment::id`].
+    pub assignment: u64,
+    /// How many pauses and back-offs the assignment had seen.
+    pub rewinds: u64,
+    /// The first offset that it covers.
+    pub offset: Offset,
+    /// The offset after the last one.
+    pub next_offset: Offset,
+    /// Offsets before the records that have none.
+    pub gap: Option<Gap>,
+    /// Stored batches, which can have records outside those offsets.
+    pub batches: Vec<StoredBatch>,
+    /// Decoded records with their offsets.
+    pub records: Vec<(Offset, Record)>,
+}
+
+/// Asks for a copy of a record that a group cannot process.
+#[derive(Clone, Debug)]
+pub struct DeadLetterRequest {
+    /// The group that gives the record up.
+    pub group: String,
+    /// The record's topic, partition and offset.
+    pub record: (String, u32, Offset),
+    /// Where the copy goes.
+    pub dead_letter_topic: String,
+    /// How often the handler was called for the record.
+    pub attempts: u32,
+    /// Whether the handler has rejected it. Otherwise it has used up its attempts.
+    pub rejected: bool,
+    /// The handler's last error, which may be empty.
+    pub error: String,
 }

@@ -59,7 +59,7 @@ impl Messages {
 }
 
 /// Returns why each offset of the token is stale, if it is. Fails as a whole if an offset is denied or can be retried.
-async fn commit_once(
+pub(super) async fn commit_once(
     messages: &Messages,
     ctx: &RequestContext,
     token: &Token,

@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
-    publish::{AtomicProducers, Checksums},
+    publish::{AtomicProducers, Checksums, Gates},
     submission::Submission,
 };
 use crate::{
@@ -49,6 +49,7 @@ pub struct Messages {
     turn: AtomicU32,
     atomic: AtomicProducers,
     checksums: Checksums,
+    gates: Gates,
 }
 
 impl Messages {
@@ -68,6 +69,7 @@ impl Messages {
             turn: AtomicU32::new(0),
             atomic: AtomicProducers::default(),
             checksums: Checksums::default(),
+            gates: Gates::default(),
             node,
             metadata,
             router,

@@ -45,12 +45,11 @@ pub(crate) fn request(r: v1::FetchRequest) -> Result<FetchRequest, RequestError>
     })
 }
 
+pub(crate) fn batch(b: StoredBatch) -> v1::FetchedBatch {
+    v1::FetchedBatch { base_offset: b.base_offset.0, append_time_ms: b.append_time_ms, batch: b.bytes }
+}
+
 pub(crate) fn fetched(p: FetchedPartition) -> v1::FetchedPartition {
-    let batch = |b: StoredBatch| v1::FetchedBatch {
-        base_offset: b.base_offset.0,
-        append_time_ms: b.append_time_ms,
-        batch: b.bytes,
-    };
     v1::FetchedPartition {
         topic: p.topic,
         partition: p.partition,

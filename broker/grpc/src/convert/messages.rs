@@ -1,10 +1,14 @@
 //! Requests, responses and errors of the Messages service.
 
+pub(crate) mod stream;
+
 use std::time::Duration;
 
 use tidemill_broker_core::{
     ErrorDetails, RequestError,
-    api::{ConsumeRequest, Consumed, Published, RefusedPartition},
+    api::{
+        ConsumeRequest, Consumed, DeadLetterRequest, Published, PublishedRun, PublishedRuns, RefusedPartition,
+    },
     quoted,
 };
 use tidemill_proto::v1;
@@ -44,14 +48,45 @@ fn with_code_in_text(e: RequestError) -> Status {
     error::status(ErrorDetails { message, retry_after_ms, ..e }.into())
 }
 
-pub(crate) fn published(results: &[Published]) -> v1::PublishResponse {
-    let result = |p: &Published| v1::PublishResult {
+fn result(p: &Published) -> v1::PublishResult {
+    v1::PublishResult {
         partition: p.partition,
         offset: if let Ok(Some(offset)) = p.offset { offset.0 } else { -1 },
         error: p.offset.as_ref().err().map(error::item),
-    };
+    }
+}
+
+pub(crate) fn published(results: &[Published]) -> v1::PublishResponse {
     let failed = count(results.iter().filter(|p| p.offset.is_err()).count());
     v1::PublishResponse { results: results.iter().map(result).collect(), failed, ..Default::default() }
+}
+
+pub(crate) fn published_runs(
+    published: PublishedRuns,
+    publisher: Option<v1::Publisher>,
+) -> v1::PublishBatchResponse {
+    let run = |run: &PublishedRun| {
+        let v1::PublishResult { partition, offset, error } = result(&run.first);
+        v1::PublishedRun { partition, count: run.count, base_offset: offset, error }
+    };
+    let runs: Vec<_> = published.runs.iter().map(run).collect();
+    let failed = runs.iter().filter(|run| run.error.is_some()).map(|run| run.count).sum();
+    v1::PublishBatchResponse { partitions: published.partitions, runs, failed, publisher }
+}
+
+pub(crate) fn dead_letter_request(
+    r: v1::PublishDeadLetterRequest,
+) -> Result<DeadLetterRequest, RequestError> {
+    let record =
+        r.record.ok_or_else(|| RequestError::missing("record", "a topic, a partition and an offset"))?;
+    Ok(DeadLetterRequest {
+        group: r.group,
+        record: (record.topic, record.partition, Offset(record.offset)),
+        dead_letter_topic: r.dead_letter_topic,
+        attempts: r.attempts,
+        rejected: r.rejected,
+        error: r.error,
+    })
 }
 
 pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, RequestError> {
@@ -65,6 +100,7 @@ pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, R
         max_uncommitted_records: optional(r.max_uncommitted_records),
         revoke_timeout: optional(Duration::from_millis(r.revoke_timeout_ms.into())),
         instance: optional(r.instance),
+        member_name: optional(r.member_name),
         offsets: positions(r.offsets),
         isolation: fetch::isolation(r.isolation)?,
         report_failures: r.report_failures,
@@ -106,9 +142,7 @@ pub(crate) fn consumed(c: Consumed, filtered: bool) -> v1::ConsumeResponse {
     };
     response.positions.extend(c.positions.into_iter().map(position));
     response.revoked.extend(c.revoked.into_iter().map(position));
-    for (topic, partition, why) in c.failures {
-        response.failures.push(v1::ConsumeFailure { topic, partition, error: Some(error::item(&why)) });
-    }
+    response.failures = failures(c.failures);
     for p in c.partitions {
         let (topic, partition) = (p.topic, p.partition);
         if let Some(gap) = p.gap.map(fetch::gap) {
@@ -125,6 +159,15 @@ pub(crate) fn consumed(c: Consumed, filtered: bool) -> v1::ConsumeResponse {
         }));
     }
     response
+}
+
+fn failures(all: Vec<(String, u32, RequestError)>) -> Vec<v1::ConsumeFailure> {
+    let failure = |(topic, partition, why): (String, u32, RequestError)| v1::ConsumeFailure {
+        topic,
+        partition,
+        error: Some(error::item(&why)),
+    };
+    all.into_iter().map(failure).collect()
 }
 
 pub(crate) fn refused(p: RefusedPartition) -> v1::RefusedPartition {

@@ -1,5 +1,7 @@
 //! Decoded records.
 
+pub(crate) mod list;
+
 use tidemill_broker_core::{
     RequestError,
     api::{Header, Record},

@@ -13,8 +13,8 @@ use tidemill_types::{
 
 /// The limit of a list that [`LIMITS`] does not name. No request needs more items than a topic can have partitions.
 const DEFAULT: usize = MAX_PARTITIONS as usize;
-/// Headers over all records of one `Publish` request.
-const MAX_PUBLISH_HEADERS: usize = 500_000;
+/// Headers over all records of one `Publish` or `PublishBatch` request.
+pub(crate) const MAX_PUBLISH_HEADERS: usize = 500_000;
 /// Headers, or routing keys of one list, over all messages of one request to a queue or an exchange.
 const MAX_SEND_HEADERS: usize = 100_000;
 
@@ -26,6 +26,8 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Messages/Publish", "records", MAX_RECORDS),
     ("/tidemill.v1.Messages/Publish", "records.headers", MAX_PUBLISH_HEADERS),
     ("/tidemill.v1.Messages/CommitProgress", "pending", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Messages/ConsumeStream", "updates", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Messages/ConsumeStream", "start.ends", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Queues/Send", "messages", MAX_QUEUE_MESSAGES),
     ("/tidemill.v1.Queues/Send", "messages.headers", MAX_SEND_HEADERS),
     ("/tidemill.v1.Queues/Acknowledge", "receipts", MAX_QUEUE_MESSAGES),

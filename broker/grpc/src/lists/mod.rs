@@ -7,4 +7,4 @@ mod inspection;
 mod limits;
 mod shape;
 
-pub(crate) use self::{inspection::Inspection, shape::Shapes};
+pub(crate) use self::{inspection::Inspection, limits::MAX_PUBLISH_HEADERS, shape::Shapes};

@@ -1,14 +1,14 @@
-//! Gives one method of a service a larger request limit. tonic has only one limit for each server.
+//! Gives some methods of a service a larger request limit. tonic has only one limit for each server.
 
 use std::task::{Context, Poll};
 
 use tonic::server::NamedService;
 use tower::Service;
 
-/// Two generated servers of the same service, of which one handles only the method at `path`.
+/// Two generated servers of the same service, of which one handles only the methods at `paths`.
 #[derive(Clone)]
 pub(crate) struct WithLargeMethod<S> {
-    pub(crate) path: &'static str,
+    pub(crate) paths: &'static [&'static str],
     pub(crate) large: S,
     pub(crate) others: S,
 }
@@ -28,7 +28,8 @@ impl<B, S: Service<http::Request<B>>> Service<http::Request<B>> for WithLargeMet
     }
 
     fn call(&mut self, request: http::Request<B>) -> S::Future {
-        let server = if request.uri().path() == self.path { &mut self.large } else { &mut self.others };
+        let is_large = self.paths.contains(&request.uri().path());
+        let server = if is_large { &mut self.large } else { &mut self.others };
         server.call(request)
     }
 }

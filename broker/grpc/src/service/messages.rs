@@ -1,22 +1,26 @@
 //! `Messages`: publishing and consuming through any broker.
 
 use futures::{StreamExt, stream::BoxStream};
-use tidemill_broker_core::{BrokerSlot, RequestError};
+use tidemill_broker_core::{BrokerSlot, RequestError, api::PublishBatchRequest};
 use tidemill_proto::v1::{self, messages_server::Messages};
 use tidemill_types::ErrorCode;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::dispatch::Reply;
 use crate::{
     context,
     convert::{
-        messages::{self, status},
-        publisher, record, transaction,
+        error::broken_stream,
+        messages::{self, status, stream},
+        publisher,
+        record::{self, list::RecordList},
+        transaction,
     },
 };
 
-pub(crate) const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
-/// The largest `Publish` request, in bytes.
+/// The methods that write records.
+pub(crate) const PUBLISH: [&str; 2] = ["/tidemill.v1.Messages/Publish", "/tidemill.v1.Messages/PublishBatch"];
+/// The largest request of those, in bytes.
 pub(crate) const MAX_PUBLISH: usize = 16 << 20;
 
 /// The service.
@@ -74,6 +78,33 @@ impl Messages for MessagesService {
         Ok(Response::new(response))
     }
 
+    async fn publish_batch(
+        &self,
+        request: Request<v1::PublishBatchRequest>,
+    ) -> Reply<v1::PublishBatchResponse> {
+        let (broker, mut ctx) = (self.0.get().map_err(status)?, context::of(&request)?);
+        ctx.trace = context::trace(request.metadata());
+        let r = request.into_inner();
+        let missing = || status(RequestError::missing("publisher", "one that InitPublisher has returned"));
+        let sequence = r.publisher.map(publisher::from_proto).ok_or_else(missing)?;
+        let (topic, records) = (r.topic.as_str(), RecordList(r.records));
+        let (partition, after_previous) = (r.partition, r.after_previous);
+        let batch = PublishBatchRequest { topic, records: &records, sequence, partition, after_previous };
+        let published = broker.messages().publish_batch(&ctx, batch).await.map_err(status)?;
+        let next = broker.messages().next_sequence(&ctx, topic, Some(sequence)).await;
+        Ok(Response::new(messages::published_runs(published, publisher::following(next))))
+    }
+
+    async fn publish_dead_letter(
+        &self,
+        request: Request<v1::PublishDeadLetterRequest>,
+    ) -> Reply<v1::PublishDeadLetterResponse> {
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request)?);
+        let request = messages::dead_letter_request(request.into_inner()).map_err(status)?;
+        let is_written = broker.queues().sends().publish_dead_letter(&ctx, &request).await.map_err(status)?;
+        Ok(Response::new(v1::PublishDeadLetterResponse { gone: !is_written }))
+    }
+
     async fn init_publisher(
         &self,
         request: Request<v1::InitPublisherRequest>,
@@ -103,6 +134,28 @@ impl Messages for MessagesService {
             responses
                 .map(move |r| r.map(|c| messages::consumed(c, filtered)).map_err(messages::end_of_stream))
                 .boxed(),
+        ))
+    }
+
+    type ConsumeStreamStream = BoxStream<'static, Result<v1::ConsumeStreamResponse, Status>>;
+
+    async fn consume_stream(
+        &self,
+        request: Request<Streaming<v1::ConsumeStreamRequest>>,
+    ) -> Reply<Self::ConsumeStreamStream> {
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request)?);
+        let mut later = request.into_inner();
+        let mut first = later.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
+        let start = stream::start(first.start.take()).map_err(status)?;
+        let requests = futures::stream::iter([Ok(first)])
+            .chain(later)
+            .map(|r: Result<v1::ConsumeStreamRequest, Status>| {
+                stream::progress(r.map_err(|e| broken_stream(&e))?)
+            })
+            .boxed();
+        let responses = broker.messages().consume_stream(&ctx, start, requests).await.map_err(status)?;
+        Ok(Response::new(
+            responses.map(|r| r.map(stream::delivered).map_err(messages::end_of_stream)).boxed(),
         ))
     }
 

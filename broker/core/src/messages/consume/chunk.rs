@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use tidemill_partition_log::{Gap, StoredBatch};
-use tidemill_record::{BatchError, Limits, Records};
+use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Provenance, Records, check::intact};
 use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter};
 
 use crate::{
@@ -13,11 +13,14 @@ use crate::{
 };
 
 /// What a record or a gap counts for besides its contents. More than its fields take in any encoding of a response.
-const RECORD_OVERHEAD: usize = 64;
+pub(super) const RECORD_OVERHEAD: usize = 64;
 /// The same for a header.
 const HEADER_OVERHEAD: usize = 16;
+/// The same for a stored batch.
+const BATCH_OVERHEAD: usize = 32;
 
-/// Opened batches of one partition. Records are decoded only when they go into a response.
+/// Batches of one partition, which are either all opened or all kept as they are stored. Records are decoded only when they go
+/// into a response.
 pub(super) struct Chunk {
     pub(super) id: PartitionId,
     topic: Arc<str>,
@@ -27,6 +30,10 @@ pub(super) struct Chunk {
     end: Offset,
     gap: Option<Gap>,
     batches: VecDeque<(Offset, Records)>,
+    /// Instead of `batches`: those that the client decodes, each with the offset after it.
+    stored: VecDeque<(StoredBatch, Offset)>,
+    /// No record from this offset on is taken.
+    limit: Offset,
     /// With a filter: the offsets in `batches` that are still to be delivered.
     selected: Option<VecDeque<Offset>>,
     /// A record that did not fit into the previous response.
@@ -60,10 +67,48 @@ impl Chunk {
             end,
             gap,
             batches: VecDeque::new(),
+            stored: VecDeque::new(),
+            limit: Offset(i64::MAX),
             selected: None,
             held_back: None,
             error: None,
         }
+    }
+
+    /// Keeps batches as they are stored, without markers, up to the first that is damaged.
+    pub(super) fn with_stored(mut self, batches: Vec<StoredBatch>) -> Self {
+        for batch in batches {
+            match intact(&batch.bytes, &Limits { batch: usize::MAX, ..Limits::DEFAULT }) {
+                Ok(header) => {
+                    let end = Offset(batch.base_offset.0 + i64::from(header.last_offset_delta) + 1);
+                    if !header.attributes.is_control() && header.count > 0 && end > self.next {
+                        self.stored.push_back((batch, end));
+                    }
+                }
+                Err(e) => {
+                    self.end = batch.base_offset.max(self.next);
+                    self.error = Some(self.unreadable(batch.base_offset, &e));
+                    break;
+                }
+            }
+        }
+        self
+    }
+
+    /// The size of the batches that [`Self::take_stored`] has left. If it is 0, use [`Self::take`].
+    pub(super) fn stored_bytes(&self) -> usize {
+        self.stored.iter().map(|(batch, _)| batch.bytes.len()).sum()
+    }
+
+    /// Ends the chunk before `limit`, which must be after [`Self::next`].
+    pub(super) fn stop_at(&mut self, limit: Offset) {
+        if self.end >= limit {
+            // A batch that cannot be read begins at the end.
+            (self.end, self.error) = (limit, None);
+        }
+        self.limit = limit;
+        self.gap = self.gap.map(|gap| Gap { to: gap.to.min(limit), ..gap });
+        self.stored.retain(|(batch, _)| batch.base_offset < limit);
     }
 
     /// Opens batches while their decompressed size fits into `allowance`, and ends the chunk before the first that does not.
@@ -132,7 +177,7 @@ impl Chunk {
             bytes += RECORD_OVERHEAD;
         }
         while let Some((offset, record)) = self.held_back.take().or_else(|| self.decode()) {
-            let size = size_of(&record);
+            let size = counted_size(&record);
             // Every record of a response repeats the topic's name.
             if !room.admit(size + self.topic.len()) {
                 self.held_back = Some((offset, record));
@@ -142,11 +187,45 @@ impl Chunk {
             self.next = Offset(offset.0 + 1);
             part.records.push((offset, record));
         }
+        (part, bytes, self.finish())
+    }
+
+    /// Takes the gap, and stored batches while they fit, each with the offset after it.
+    pub(super) fn take_stored(&mut self, room: &mut Room) -> (Option<Gap>, Vec<(StoredBatch, Offset)>, Stop) {
+        let (gap, mut batches) = (self.gap.take(), Vec::new());
+        self.next = gap.map_or(self.next, |gap| gap.to.max(self.next));
+        while let Some((batch, end)) = self.stored.pop_front() {
+            if !room.admit(BATCH_OVERHEAD + batch.bytes.len()) {
+                self.stored.push_front((batch, end));
+                return (gap, batches, Stop::ResponseFull);
+            }
+            self.next = end.min(self.limit);
+            batches.push((batch, self.next));
+        }
+        (gap, batches, self.finish())
+    }
+
+    /// Every record has been taken.
+    fn finish(&mut self) -> Stop {
         if let Some(error) = &self.error {
-            return (part, bytes, Stop::Unreadable(error.clone()));
+            return Stop::Unreadable(error.clone());
         }
         self.next = self.next.max(self.end);
-        (part, bytes, Stop::ChunkEmpty)
+        Stop::ChunkEmpty
+    }
+
+    /// The opened record at [`Self::next`], if that offset has one.
+    pub(super) fn first_record(&self) -> Result<Option<(tidemill_record::Record, Provenance)>, RequestError> {
+        for (base, records) in &self.batches {
+            let mut records = records.clone();
+            while let (provenance, Some(record)) = (records.next_provenance(), records.next()) {
+                let record = record.map_err(|e| self.unreadable(*base, &e))?;
+                if base.0 + i64::from(record.offset_delta) == self.next.0 {
+                    return Ok(Some((record, provenance)));
+                }
+            }
+        }
+        self.error.clone().filter(|_| self.end <= self.next).map_or(Ok(None), Err)
     }
 
     fn decode(&mut self) -> Option<(Offset, Record)> {
@@ -161,6 +240,10 @@ impl Chunk {
                 }
                 Some(Ok(r)) => {
                     let offset = Offset(base.0 + i64::from(r.offset_delta));
+                    if offset >= self.limit {
+                        self.batches.clear();
+                        return None;
+                    }
                     let is_wanted = match &mut self.selected {
                         None => offset >= self.next,
                         Some(selected) => selected.front() == Some(&offset) && selected.pop_front().is_some(),
@@ -200,12 +283,17 @@ impl Room {
     }
 }
 
-pub(super) fn is_compressed(batch: &StoredBatch) -> bool {
-    let codec = tidemill_record::BatchHeader::parse(&batch.bytes).and_then(|h| h.attributes.compression());
-    codec.is_ok_and(|codec| codec != tidemill_record::Compression::None)
+/// `None` if the batch is malformed.
+pub(super) fn codec_of(batch: &StoredBatch) -> Option<Compression> {
+    BatchHeader::parse(&batch.bytes).and_then(|h| h.attributes.compression()).ok()
 }
 
-fn size_of(r: &Record) -> usize {
+pub(super) fn is_compressed(batch: &StoredBatch) -> bool {
+    codec_of(batch).is_some_and(|codec| codec != Compression::None)
+}
+
+/// What a decoded record counts for in flow control.
+pub(super) fn counted_size(r: &Record) -> usize {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers: usize = r.headers.iter().map(|h| HEADER_OVERHEAD + h.key.len() + len(&h.value)).sum();
     RECORD_OVERHEAD + len(&r.key) + len(&r.value) + headers
@@ -213,7 +301,7 @@ fn size_of(r: &Record) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_record::{BatchBuilder, Compression};
+    use tidemill_record::BatchBuilder;
     use tidemill_types::TopicId;
 
     use super::*;
@@ -269,6 +357,33 @@ mod tests {
         let (offsets, stop) = take(&mut c, 9, 9_000);
         assert_eq!((offsets, c.next), (vec![0, 1, 2], Offset(3)));
         assert!(matches!(stop, Stop::Unreadable(e) if e.to_string().contains("t/0 at offset 3")));
+    }
+
+    #[test]
+    fn stored_batches_are_taken_whole_up_to_a_damaged_one() {
+        let (good, mut bad) = (batch(0, Compression::Gzip), batch(3, Compression::None));
+        let mut bytes = bad.bytes.to_vec();
+        bytes[100] ^= 1;
+        bad.bytes = bytes.into();
+        let mut c = chunk(1).with_stored(vec![good.clone(), bad]);
+        let (_, batches, stop) = c.take_stored(&mut Room { records: 9, bytes: 9, is_empty: false });
+        assert_eq!((batches, stop, c.next), (vec![], Stop::ResponseFull, Offset(1)));
+        let (_, batches, stop) = c.take_stored(&mut Room { records: 9, bytes: 9, is_empty: true });
+        assert_eq!((batches, c.next), (vec![(good, Offset(3))], Offset(3)));
+        assert!(matches!(stop, Stop::Unreadable(e) if e.to_string().contains("t/0 at offset 3")));
+    }
+
+    #[test]
+    fn a_limit_ends_a_chunk_inside_a_batch() {
+        let batches = vec![batch(0, Compression::None), batch(3, Compression::None)];
+        let mut opened = chunk(0);
+        assert!(opened.open(&batches, &mut 0));
+        opened.stop_at(Offset(2));
+        assert_eq!((take(&mut opened, 9, 9_000), opened.next), ((vec![0, 1], Stop::ChunkEmpty), Offset(2)));
+        let mut stored = chunk(0).with_stored(batches.clone());
+        stored.stop_at(Offset(2));
+        let (_, taken, _) = stored.take_stored(&mut Room { records: 9, bytes: 9_000, is_empty: true });
+        assert_eq!((taken, stored.next), (vec![(batches[0].clone(), Offset(2))], Offset(2)));
     }
 
     #[test]

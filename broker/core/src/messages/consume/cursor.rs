@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     chunk::{Chunk, Room, Stop},
-    fetch::fetch,
+    fetch::{FetchTerms, fetch},
 };
 use crate::{
     access::RequestContext,
@@ -130,8 +130,8 @@ impl Cursor {
         if let Some(owner) = self.messages.router.owner_of(self.id) {
             let (ctx, wanted) =
                 (RequestContext::system(Deadline::NONE), [(self.id, self.topic.clone(), self.next)]);
-            let mut fetched =
-                fetch(&self.messages, &ctx, &owner, &wanted, Isolation::ReadCommitted, None).await?;
+            let terms = FetchTerms::new(Isolation::ReadCommitted);
+            let mut fetched = fetch(&self.messages, &ctx, &owner, &wanted, &terms).await?;
             self.ahead = fetched.chunks.pop().map(|chunk| (chunk, fetched.charge, Instant::now()));
             let Some((partition, error)) = fetched.failed.pop() else { return Ok(()) };
             tracing::debug!(%partition, %error, "cannot read a stream yet");

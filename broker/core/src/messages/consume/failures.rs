@@ -1,11 +1,15 @@
 //! Decides when a stream tells its client about partitions that it cannot read.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use tidemill_types::PartitionId;
 use tokio::time::Instant;
 
-use crate::error::RequestError;
+use super::fetch::Wanted;
+use crate::{error::RequestError, messages::Messages, metadata::Metadata};
 
 /// A partition is reported after it has failed for this long, and again at this interval. A failover takes less.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
@@ -20,11 +24,39 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    pub(super) fn failed(&mut self, id: PartitionId, error: RequestError, now: Instant) {
+    fn failed(&mut self, id: PartitionId, error: RequestError, now: Instant) {
         let due = self.due.entry(id).or_insert(now + REPORT_EVERY);
         if now >= *due && self.reports.len() < MAX_REPORTS {
             *due = now + REPORT_EVERY;
             self.reports.insert(id, error);
+        }
+    }
+
+    /// A fetch of `wanted` has read all partitions but those in `failed`.
+    pub(super) fn fetched(
+        &mut self,
+        wanted: &[Wanted],
+        failed: Vec<(PartitionId, RequestError)>,
+        now: Instant,
+    ) {
+        if !self.due.is_empty() {
+            let mut read: BTreeSet<PartitionId> = wanted.iter().map(|(id, ..)| *id).collect();
+            for (id, _) in &failed {
+                read.remove(id);
+            }
+            self.retain(|id| !read.contains(&id));
+        }
+        for (id, error) in failed {
+            self.failed(id, error, now);
+        }
+    }
+
+    /// A partition without an owner is not fetched, so no fetch fails.
+    pub(super) fn check_owner(&mut self, messages: &Messages, id: PartitionId, now: Instant) {
+        if messages.router.owner_of(id).is_none()
+            && let Some(topic) = messages.metadata.live_topic_name(id.topic)
+        {
+            self.failed(id, RequestError::no_owner(&format!("{topic}/{}", id.index)), now);
         }
     }
 
@@ -38,7 +70,13 @@ impl Failures {
         !self.reports.is_empty()
     }
 
-    pub(super) fn take_reports(&mut self) -> BTreeMap<PartitionId, RequestError> {
+    /// The reports as topic, partition and error.
+    pub(super) fn take_named(&mut self, metadata: &Metadata) -> Vec<(String, u32, RequestError)> {
+        let name = |id: PartitionId| metadata.topic_name_of(id.topic).unwrap_or_default();
+        self.take_reports().into_iter().map(|(id, error)| (name(id), id.index, error)).collect()
+    }
+
+    fn take_reports(&mut self) -> BTreeMap<PartitionId, RequestError> {
         std::mem::take(&mut self.reports)
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use tidemill_group::{Assignment, Heartbeat, Join, Leave};
+use tidemill_group::{Assignment, HandlerReport, Heartbeat, Join, Leave};
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::{
     sync::{mpsc, watch},
@@ -45,14 +45,44 @@ pub(super) struct Held {
 }
 
 pub(super) struct Member {
-    pub(super) messages: Arc<Messages>,
-    pub(super) ctx: RequestContext,
-    pub(super) join: Join,
-    pub(super) membership: watch::Sender<Membership>,
-    pub(super) held: watch::Receiver<Held>,
+    messages: Arc<Messages>,
+    ctx: RequestContext,
+    join: Join,
+    membership: watch::Sender<Membership>,
+    held: watch::Receiver<Held>,
+    report: watch::Receiver<Option<HandlerReport>>,
+}
+
+/// The stream's side of a [`Member`].
+pub(super) struct MemberLink {
+    /// It is closed for a stream without a group.
+    pub(super) assignments: watch::Receiver<Membership>,
+    pub(super) holding: watch::Sender<Held>,
+    /// A new value goes with the next heartbeat.
+    pub(super) reporting: watch::Sender<Option<HandlerReport>>,
 }
 
 impl Member {
+    /// The member for `join`, if there is one. It joins when it runs.
+    pub(super) fn link(
+        messages: &Arc<Messages>,
+        ctx: &RequestContext,
+        join: Option<&Join>,
+    ) -> (Option<Self>, MemberLink) {
+        let (membership, assignments) = watch::channel(Membership::default());
+        let (holding, held) = watch::channel(Held::default());
+        let (reporting, report) = watch::channel(None);
+        let member = join.cloned().map(|join| Self {
+            messages: messages.clone(),
+            ctx: ctx.clone(),
+            join,
+            membership,
+            held,
+            report,
+        });
+        (member, MemberLink { assignments, holding, reporting })
+    }
+
     /// Runs until the member cannot stay in the group, and returns the reason.
     pub(super) async fn run(&mut self) -> RequestError {
         let mut retry = BACKOFF.start();
@@ -85,6 +115,8 @@ impl Member {
 
     /// Serves one stream to the coordinator until it fails.
     async fn connect(&mut self, last_response: &mut Instant) -> RequestError {
+        // A new coordinator has no reports.
+        self.report.mark_changed();
         let (requests, outgoing) = mpsc::channel(1);
         let outgoing = futures::stream::iter([self.request()]).chain(ReceiverStream::new(outgoing));
         let mut assignments =
@@ -114,6 +146,9 @@ impl Member {
             }
             // If the previous heartbeat is still queued, the next interval sends this one.
             awaiting = requests.try_send(self.request()).is_ok();
+            if !awaiting {
+                self.report.mark_changed();
+            }
             sent = Instant::now();
         }
     }
@@ -124,6 +159,8 @@ impl Member {
         let Some(assignment) = &membership.assignment else {
             return MemberRequest::Join(Join { attempt: membership.generation + 1, ..self.join.clone() });
         };
+        let is_new = self.report.has_changed().is_ok_and(|changed| changed);
+        let report = if is_new { self.report.borrow_and_update().clone() } else { None };
         let held = self.held.borrow_and_update();
         MemberRequest::Heartbeat(Heartbeat {
             group: assignment.group.clone(),
@@ -132,7 +169,7 @@ impl Member {
             revision: held.revision,
             owned: (held.generation == membership.generation).then(|| held.partitions.clone()),
             subscription: None,
-            report: None,
+            report,
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod chunk;
 pub(super) mod cursor;
+mod demand;
 mod failures;
 mod fetch;
 mod member;
@@ -11,16 +12,19 @@ mod positions;
 mod reader;
 mod renewal;
 mod selection;
+mod single;
 mod start;
+mod stream;
+mod topics;
 mod trickle;
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
-use tokio::sync::{mpsc, oneshot, watch};
+use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
+use tokio::sync::{mpsc, oneshot};
 
 use self::{
-    member::{Held, Member, Membership},
+    member::{Member, MemberLink},
     options::Options,
     reader::{Demand, Reader},
 };
@@ -37,6 +41,10 @@ use crate::{
 pub(super) const MAX_PARTITIONS: usize = 10_000;
 /// How long the request waits for the stream to find its start offsets.
 const START_WAIT: Duration = Duration::from_secs(2);
+/// How often failed partitions are retried and timeouts are checked.
+const TICK: Duration = Duration::from_millis(250);
+/// Records in one response. With all its other fields, it stays under 3 MiB, and so under gRPC's default limit of 4 MiB.
+const RESPONSE_BYTES: usize = 2 << 20;
 
 impl Messages {
     /// Streams the records of topics, wherever their partitions are, alone or as a member of a group. The stream ends only
@@ -53,21 +61,10 @@ impl Messages {
             let options = Options::new(self, &with_retry_deadline(ctx), request).await?;
             let (demands, incoming) = mpsc::channel(1);
             let (started, has_started) = oneshot::channel();
-            let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started));
+            let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started).map(Err));
             // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
             let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
-            let responses = futures::stream::unfold(Some((demands, task)), |state| async move {
-                let (demands, task) = state?;
-                let (demand, response) = oneshot::channel();
-                if demands.send(demand).await.is_ok()
-                    && let Ok(response) = response.await
-                {
-                    return Some((Ok(response), Some((demands, task))));
-                }
-                let error = task.await.unwrap_or_else(|e| RequestError::internal("consume", &e.to_string()));
-                Some((Err(error), None))
-            });
-            Ok(responses.boxed())
+            Ok(demand::responses(demands, task))
         })
     }
 }
@@ -81,15 +78,8 @@ async fn run(
     started: oneshot::Sender<()>,
 ) -> RequestError {
     let (deadline, ctx) = (ctx.deadline, ctx.with_deadline(Deadline::NONE));
-    let (membership, assignments) = watch::channel(Membership::default());
-    let (holding, held) = watch::channel(Held::default());
-    let mut member = options.join.clone().map(|join| Member {
-        messages: messages.clone(),
-        ctx: ctx.clone(),
-        join,
-        membership,
-        held,
-    });
+    let (mut member, MemberLink { assignments, holding, .. }) =
+        Member::link(&messages, &ctx, options.join.as_ref());
     let principal = ctx.principal.clone();
     let reader = Reader::new(messages.clone(), ctx, options, holding, started);
     let error = tokio::select! {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_group::Join;
-use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt, TopicId, user::ResourceKind};
+use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt, TopicId, text::label, user::ResourceKind};
 use tokio::time::Instant;
 
 use super::{
@@ -17,6 +17,7 @@ use crate::{
     error::{RequestError, quoted},
     limits,
     messages::Messages,
+    metadata::Topic,
     names::group_name,
 };
 
@@ -32,6 +33,7 @@ const UNPACED_BYTES: usize = 4 << 10;
 const REBALANCE_MS: u32 = 3_600_000;
 /// The session of a dynamic member. It matters only if this broker dies together with the coordinator, or silently.
 const SESSION_MS: u32 = 6_000;
+const MAX_NAME_BYTES: usize = 128;
 
 pub(super) struct Options {
     pub(super) selection: Selection,
@@ -70,27 +72,8 @@ impl Options {
 
         let (selection, topics) = Selection::new(&messages.metadata, ctx, &r).await?;
         let initial: BTreeMap<_, _> = topics.iter().map(|t| (t.id, t.count.get())).collect();
-        let found: BTreeMap<&str, _> = topics.iter().map(|t| (&*t.name, t)).collect();
         selection.check_partitions(initial.values().map(|count| *count as usize).sum())?;
-
-        let mut offsets = BTreeMap::new();
-        for (i, (name, index, offset)) in r.offsets.iter().enumerate() {
-            let field = |name: &str| format!("offsets[{i}].{name}");
-            // A stream that resumes may have a position in a topic that was deleted meanwhile.
-            if selection.matches_pattern(name) && !found.contains_key(name.as_str()) {
-                continue;
-            }
-            let unlisted =
-                || RequestError::invalid(&field("topic"), quoted(name), "one of the request's topics");
-            let topic = found.get(name.as_str()).ok_or_else(unlisted)?;
-            let id = topic.partition(*index).map_err(|e| renamed(e, &field("partition")))?;
-            if offset.0 < 0 {
-                return Err(RequestError::invalid(&field("offset"), offset.0, "0 or more"));
-            }
-            if offsets.insert(id, *offset).is_some() {
-                return Err(RequestError::invalid(&field("partition"), index, "each partition only once"));
-            }
-        }
+        let offsets = partition_offsets("offsets", &r.offsets, &selection, &topics)?;
         let join = join(ctx, &r, &selection)?;
         if join.is_none() && !r.filter.is_empty() {
             for topic in &topics {
@@ -127,6 +110,34 @@ impl Options {
     }
 }
 
+/// Validates the positions in the request's field `list`. `topics` are those of `selection`.
+pub(super) fn partition_offsets(
+    list: &str,
+    given: &[(String, u32, Offset)],
+    selection: &Selection,
+    topics: &[Topic],
+) -> Result<BTreeMap<PartitionId, Offset>, RequestError> {
+    let found: BTreeMap<&str, _> = topics.iter().map(|t| (&*t.name, t)).collect();
+    let mut offsets = BTreeMap::new();
+    for (i, (name, index, offset)) in given.iter().enumerate() {
+        let field = |name: &str| format!("{list}[{i}].{name}");
+        // A stream that resumes may have a position in a topic that was deleted meanwhile.
+        if selection.matches_pattern(name) && !found.contains_key(name.as_str()) {
+            continue;
+        }
+        let unlisted = || RequestError::invalid(&field("topic"), quoted(name), "one of the request's topics");
+        let topic = found.get(name.as_str()).ok_or_else(unlisted)?;
+        let id = topic.partition(*index).map_err(|e| renamed(e, &field("partition")))?;
+        if offset.0 < 0 {
+            return Err(RequestError::invalid(&field("offset"), offset.0, "0 or more"));
+        }
+        if offsets.insert(id, *offset).is_some() {
+            return Err(RequestError::invalid(&field("partition"), index, "each partition only once"));
+        }
+    }
+    Ok(offsets)
+}
+
 fn join(
     ctx: &RequestContext,
     r: &ConsumeRequest,
@@ -149,6 +160,7 @@ fn join(
         let allowed = "1 to 249 printable ASCII characters without a space";
         return Err(RequestError::invalid("instance", quoted(instance), allowed));
     }
+    let name = label(r.member_name.as_deref().unwrap_or("Consume"), MAX_NAME_BYTES);
     Ok(Some(Join {
         group,
         // A static member always has the same id and no incarnation, so its new stream replaces the old one immediately.
@@ -157,7 +169,7 @@ fn join(
         attempt: 0,
         instance: r.instance.clone(),
         // Joining appends the caller's address.
-        client: if ctx.remote.is_some() { "Consume from" } else { "Consume" }.to_owned(),
+        client: if ctx.remote.is_some() { format!("{name} from") } else { name },
         subscription: selection.subscription(),
         session_ms: r.instance.is_none().then_some(SESSION_MS),
         rebalance_ms: Some(REBALANCE_MS),

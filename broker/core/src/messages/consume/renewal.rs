@@ -45,12 +45,17 @@ impl Renewal {
             self.until = self.until.min(now + UNSEEN_COMMIT_WAIT);
             return !positions.has_unseen_token() || now >= self.until;
         }
+        self.alternate(now);
+        false
+    }
+
+    /// Ends a pause that has lasted too long, or begins the next one.
+    pub(super) fn alternate(&mut self, now: Instant) {
         if now >= self.until {
             self.is_pausing = !self.is_pausing;
             let retry = (RETRY_TIMEOUTS * self.revoke_timeout).max(MIN_RETRY);
             self.until = now + if self.is_pausing { self.revoke_timeout } else { retry };
         }
-        false
     }
 }
 

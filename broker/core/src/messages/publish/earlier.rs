@@ -3,42 +3,43 @@
 //! A record's sequence number is its index among the request's records for that partition. An earlier attempt may have cut them
 //! into other batches, because its trace headers or the topic's limit differed. So only records are compared, never batches.
 
-use std::collections::HashMap;
-
 use parking_lot::Mutex;
-use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
+use tidemill_partition_log::{BatchOutcome, OffsetSpec, producers::Sequenced};
 use tidemill_record::ProducerFields;
-use tidemill_types::{Offset, PartitionId};
+use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{
     duplicates::{Comparison, Destination, Verdict},
     fingerprint::checksum,
+    recent::Recent,
 };
-use crate::{api::Record, error::RequestError, limits, topic_settings::DELETE_ON_ACK};
+use crate::{
+    api::{Isolation, Record},
+    error::RequestError,
+    limits,
+    messages::Messages,
+    metadata::Topic,
+    topic_settings::DELETE_ON_ACK,
+};
 
-/// The entries in each generation of [`Checksums`]. Both together take less than 1 MiB.
+/// The requests that [`Checksums`] keeps at least. Twice as many take less than 1 MiB.
 const GENERATION: usize = 7_000;
 
 /// The epoch and the checksum of a request, by its producer id and partition.
-type Generation = HashMap<(i64, PartitionId), (i16, u64)>;
+type Sums = Recent<(i64, PartitionId), (i16, u64), GENERATION>;
 
 /// The latest request that this broker has appended for each recent publisher and partition. A queue deletes a message soon
 /// after its acknowledgement, and then only this is left to compare with.
 #[derive(Default)]
-pub(in crate::messages) struct Checksums(Mutex<[Generation; 2]>);
+pub(in crate::messages) struct Checksums(Mutex<Sums>);
 
 impl Checksums {
     fn insert(&self, producer: ProducerFields, id: PartitionId, sum: u64) {
-        let mut generations = self.0.lock();
-        if generations[0].len() >= GENERATION {
-            generations.swap(0, 1);
-            generations[0].clear();
-        }
-        generations[0].insert((producer.id, id), (producer.epoch, sum));
+        self.0.lock().insert((producer.id, id), (producer.epoch, sum));
     }
 
     fn get(&self, producer: ProducerFields, id: PartitionId) -> Option<u64> {
-        let (epoch, sum) = self.0.lock().iter().find_map(|all| all.get(&(producer.id, id)).copied())?;
+        let (epoch, sum) = self.0.lock().get(&(producer.id, id)).copied()?;
         (epoch == producer.epoch).then_some(sum)
     }
 }
@@ -51,6 +52,8 @@ pub(super) enum Earlier {
     Different,
     /// Records that cannot be read any more.
     Unknown,
+    /// Not all of them, and it has a later request of the publisher.
+    Superseded,
 }
 
 #[derive(Clone, Copy)]
@@ -66,6 +69,8 @@ pub(super) struct Share<'a> {
     pub(super) to: Destination<'a>,
     pub(super) producer: ProducerFields,
     pub(super) records: &'a [Record],
+    /// Whether the publisher's later requests are written only after this one.
+    pub(super) is_pipelined: bool,
 }
 
 impl Share<'_> {
@@ -81,6 +86,36 @@ impl Share<'_> {
 
     /// Looks for the records from the index `from` on. With `base`, one batch is known to have all their sequence numbers there.
     pub(super) async fn find(self, from: usize, base: Option<Offset>) -> Result<Earlier, RequestError> {
+        match self.find_in_latest(from, base).await {
+            Err(error) if self.is_pipelined && error.code() == ErrorCode::ProducerFenced => {
+                Box::pin(self.find_in_log(from)).await
+            }
+            found => found,
+        }
+    }
+
+    /// Finds the offsets of a request that a later one has followed, so that the partition has forgotten its batches. The
+    /// records count as written unless the log shows that they are not.
+    async fn find_in_log(self, from: usize) -> Result<Earlier, RequestError> {
+        let Destination { messages, ctx, topic, id } = self.to;
+        let queries = [(id, OffsetSpec::Earliest), (id, OffsetSpec::Latest)];
+        let found = messages.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
+        let [start, end] =
+            <[_; 2]>::try_from(found).map_err(|_| RequestError::unexpected_response("find an offset"))?;
+        let (start, end, records) = (start?, end?, &self.records[from..]);
+        let mut comparison = Comparison::new(self.to, records);
+        comparison.compare_before(self.fields_at(from), records.len(), end).await?;
+        let has_first = matches!(comparison.offsets.first(), Some(Some(_)));
+        let would_be_stored = (start.0 == 0 || has_first) && !deletes_early(messages, topic);
+        Ok(match comparison.verdict() {
+            Verdict::Different => Earlier::Different,
+            Verdict::Deleted if would_be_stored => Earlier::Superseded,
+            Verdict::Same | Verdict::Deleted | Verdict::NotFound => Earlier::Same(comparison.offsets),
+        })
+    }
+
+    /// [`Self::find`] among the batches that the partition remembers, which are those of the publisher's latest request.
+    async fn find_in_latest(self, from: usize, base: Option<Offset>) -> Result<Earlier, RequestError> {
         let last = self.records.len() - 1;
         let end = match base {
             Some(_) => last + 1,
@@ -101,7 +136,7 @@ impl Share<'_> {
             verdict => match remembered() {
                 Some(sum) => sum == checksum(self.records),
                 // Otherwise a correct retry would stay in doubt whenever its broker has died and a worker was quick.
-                None if verdict == Verdict::Deleted && self.deletes_early() => true,
+                None if verdict == Verdict::Deleted && deletes_early(self.to.messages, self.to.topic) => true,
                 None => return Ok(Earlier::Unknown),
             },
         };
@@ -134,13 +169,6 @@ impl Share<'_> {
         }
         let before = earliest.ok_or_else(|| RequestError::not_ready("the publisher is still writing"))?;
         comparison.compare_before(self.fields_at(from), end - from, before).await
-    }
-
-    /// Whether the topic deletes records that are only seconds old as a matter of course.
-    fn deletes_early(self) -> bool {
-        let table = self.to.messages.metadata.mirror().table();
-        let on_ack = table.topic(self.to.id.topic).and_then(|t| t.config.settings.parse(DELETE_ON_ACK));
-        self.to.topic.compacted || on_ack == Some(true)
     }
 
     /// The index nearest to `limit` for which the answer is yes, given that it is yes for `yes`.
@@ -180,8 +208,20 @@ impl Share<'_> {
         let Destination { messages, ctx, topic, id } = self.to;
         let ProducerFields { id: producer, epoch, .. } = self.producer;
         let batch = Sequenced { id: producer, epoch, first: sequence(first), last: sequence(last) };
-        messages.writes.outcome_at_owner(ctx, &topic.name, id, batch).await
+        match messages.writes.outcome_at_owner(ctx, &topic.name, id, batch).await? {
+            BatchOutcome::Forgotten if self.is_pipelined => {
+                Err(RequestError::new(ErrorCode::ProducerFenced, "the partition has a later request"))
+            }
+            outcome => Ok(outcome),
+        }
     }
+}
+
+/// Whether the topic deletes records that are only seconds old as a matter of course.
+pub(super) fn deletes_early(messages: &Messages, topic: &Topic) -> bool {
+    let table = messages.metadata.mirror().table();
+    let on_ack = table.topic(topic.id).and_then(|t| t.config.settings.parse(DELETE_ON_ACK));
+    topic.compacted || on_ack == Some(true)
 }
 
 fn sequence(index: usize) -> i32 {

@@ -4,13 +4,19 @@ mod atomic;
 mod duplicates;
 mod earlier;
 mod fingerprint;
+mod gate;
+mod pipelined;
+mod recent;
+mod runs;
 mod sender;
 mod sequenced;
+mod split;
 mod transactional;
 mod window;
 
 use std::{
     collections::BTreeMap,
+    num::NonZeroU32,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -26,7 +32,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{Published, Record, RequestSequence},
+    api::{Published, Record, RecordRef, RequestSequence},
     error::RequestError,
     limits,
     memory::Charge,
@@ -37,7 +43,7 @@ use crate::{
 };
 
 pub use self::fingerprint::fingerprint;
-pub(super) use self::{atomic::AtomicProducers, earlier::Checksums};
+pub(super) use self::{atomic::AtomicProducers, earlier::Checksums, gate::Gates};
 pub(crate) use self::{
     duplicates::cannot_compare,
     fingerprint::{FINGERPRINT_LEVEL, earlier_fingerprint},
@@ -151,6 +157,28 @@ impl Messages {
         Ok(topic)
     }
 
+    /// The topic of an authorized request, with the number of partitions that it is routed over.
+    async fn routed_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        routing: Routing<'_>,
+    ) -> Result<Topic, RequestError> {
+        let topic = self.topic_with(ctx, name, routing.partition).await?;
+        match routing.request {
+            Some(request) => Box::pin(self.as_routed(ctx, topic, request)).await,
+            None => Ok(topic),
+        }
+    }
+
+    fn partitioner(&self, topic: &Topic, routing: Routing<'_>) -> Partitioner {
+        let keyless = match routing.default_key {
+            Some(key) => partition_for_key(key, topic.count),
+            None => self.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
+        };
+        Partitioner { fixed: routing.partition, keyless, count: topic.count }
+    }
+
     /// Authorizes and validates a request, reserves its memory, and splits it by partition.
     async fn route_records(
         &self,
@@ -165,14 +193,11 @@ impl Messages {
         user_topic_name("topic", topic)?;
         RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
         let ctx = with_retry_deadline(ctx);
-        let mut topic = self.topic_with(&ctx, topic, routing.partition).await?;
-        if let Some(request) = routing.request {
-            topic = Box::pin(self.as_routed(&ctx, topic, request)).await?;
-        }
+        let topic = self.routed_topic(&ctx, topic, routing).await?;
         trace::add_to_all(&ctx, &mut records, topic.max_batch);
         let admitted = match routing.refusal {
             Some(refusal) => Err(refusal.clone()),
-            None => self.admit(&ctx, &topic, &mut records, check, provenance).await,
+            None => self.admit(&ctx, &topic, &mut records, check, provenance, routing.is_pipelined).await,
         };
         let (permits, charge, refusal) = match admitted {
             Ok((permits, charge)) => (permits, charge, None),
@@ -183,15 +208,11 @@ impl Messages {
             Err(error) => return Err(error),
         };
 
-        let keyless = match routing.default_key {
-            Some(key) => partition_for_key(key, topic.count),
-            None => self.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
-        };
+        let partitioner = self.partitioner(&topic, routing);
         let mut routes = Vec::with_capacity(records.len());
         let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
         for record in records {
-            let by_key = || record.key.as_ref().map_or(keyless, |key| partition_for_key(key, topic.count));
-            let index = routing.partition.unwrap_or_else(by_key);
+            let index = partitioner.partition_of(record.key.as_deref());
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }
@@ -210,7 +231,7 @@ impl Messages {
         })
     }
 
-    /// Validates new records, and reserves their room in queues and their memory.
+    /// Validates new records, and reserves their room in queues, and their memory unless the caller `has_memory` for them.
     async fn admit(
         &self,
         ctx: &RequestContext,
@@ -218,6 +239,7 @@ impl Messages {
         records: &mut [Record],
         check: LengthCheck,
         provenance: Provenance,
+        has_memory: bool,
     ) -> Result<(Vec<RoomPermit>, Charge), RequestError> {
         let memory = validate(topic, records, self.node.clock().realtime_ms())?;
         let records = &*records;
@@ -234,14 +256,17 @@ impl Messages {
             }
             LengthCheck::Done => Vec::new(),
         };
-        let charge = self.publish_budget.charge(ctx.holder.as_ref(), memory);
-        let charge =
-            ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
-                RequestError::overloaded(
-                    "too many published records are waiting to be written; nothing was written",
-                )
-            })?;
+        let charge = if has_memory { Charge::default() } else { self.reserve_memory(ctx, memory).await? };
         Ok((permits, charge))
+    }
+
+    async fn reserve_memory(&self, ctx: &RequestContext, bytes: usize) -> Result<Charge, RequestError> {
+        let charge = self.publish_budget.charge(ctx.holder.as_ref(), bytes);
+        ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
+            RequestError::overloaded(
+                "too many published records are waiting to be written; nothing was written",
+            )
+        })
     }
 }
 
@@ -266,6 +291,25 @@ struct Routing<'a> {
     request: Option<RequestSequence>,
     /// With `request`: why the caller allows no new records.
     refusal: Option<&'a RequestError>,
+    /// With `request`: it comes from [`Messages::publish_batch`], which has reserved its memory.
+    is_pipelined: bool,
+}
+
+/// Chooses the partition of each record of a request.
+#[derive(Clone, Copy)]
+struct Partitioner {
+    /// Takes all records, whatever their keys are.
+    fixed: Option<u32>,
+    /// Takes the records without a key.
+    keyless: u32,
+    count: NonZeroU32,
+}
+
+impl Partitioner {
+    #[inline]
+    fn partition_of(self, key: Option<&[u8]>) -> u32 {
+        self.fixed.unwrap_or_else(|| key.map_or(self.keyless, |key| partition_for_key(key, self.count)))
+    }
 }
 
 /// A request, split by partition.
@@ -293,9 +337,9 @@ fn results(routes: Vec<u32>, parts: &BTreeMap<u32, Arc<Submission>>) -> Result<V
 }
 
 /// The error for the whole request if no record was written. An unknown outcome must not be hidden by another error.
-fn total_failure(results: &[Published]) -> Option<RequestError> {
+fn total_failure<'a>(results: impl IntoIterator<Item = &'a Published>) -> Option<RequestError> {
     let errors: Vec<&RequestError> =
-        results.iter().map(|r| r.offset.as_ref().err()).collect::<Option<_>>()?;
+        results.into_iter().map(|r| r.offset.as_ref().err()).collect::<Option<_>>()?;
     errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())
 }
 
@@ -303,47 +347,46 @@ fn total_failure(results: &[Published]) -> Option<RequestError> {
 pub(crate) fn validate(topic: &Topic, records: &mut [Record], now_ms: i64) -> Result<usize, RequestError> {
     let empty = BatchBuilder::new(Limits::DEFAULT);
     let mut memory = 0;
-    for (i, r) in records.iter_mut().enumerate() {
-        if r.timestamp_ms < 0 {
-            let allowed = "milliseconds since the Unix epoch, or 0 for the broker's time";
-            return Err(RequestError::invalid(
-                &format!("records[{i}].timestamp_ms"),
-                r.timestamp_ms,
-                allowed,
-            ));
+    for (i, record) in records.iter_mut().enumerate() {
+        if record.timestamp_ms == 0 {
+            record.timestamp_ms = now_ms;
         }
-        if r.timestamp_ms == 0 {
-            r.timestamp_ms = now_ms;
-        }
-        if r.headers.len() > limits::MAX_HEADERS {
-            RequestError::check_count(
-                &format!("records[{i}].headers"),
-                r.headers.len(),
-                0,
-                limits::MAX_HEADERS,
-            )?;
-        }
-        if topic.compacted && r.key.is_none() {
-            let field = format!("records[{i}].key");
-            return Err(RequestError::field(
-                ErrorCode::KeyRequired,
-                &field,
-                "the topic is compacted",
-                "a key",
-            ));
-        }
-        let size = empty.record_size(r.timestamp_ms, r.key.as_deref(), r.value.as_deref(), &header_refs(r));
-        if HEADER_BYTES + size > topic.max_batch {
-            let why = format!("the record takes {} bytes in a batch", HEADER_BYTES + size);
-            let allowed = format!("at most {} bytes, the topic's max.message.bytes", topic.max_batch);
-            return Err(RequestError::field(
-                ErrorCode::MessageTooLarge,
-                &format!("records[{i}]"),
-                &why,
-                &allowed,
-            ));
-        }
-        memory += 2 * size + ITEM_OVERHEAD * (1 + r.headers.len());
+        let headers = header_refs(record);
+        let r = RecordRef::of(record, &headers);
+        let size = empty.record_size(r.timestamp_ms, r.key, r.value, r.headers);
+        check_record(topic, i, &r, size)?;
+        memory += record_memory(size, headers.len());
     }
     Ok(memory)
+}
+
+/// The memory of a decoded record and of its part of a batch.
+fn record_memory(size: usize, headers: usize) -> usize {
+    2 * size + ITEM_OVERHEAD * (1 + headers)
+}
+
+/// Checks the record with the index `i`, which takes `size` bytes as the first of a batch.
+fn check_record(topic: &Topic, i: usize, r: &RecordRef<'_>, size: usize) -> Result<(), RequestError> {
+    if r.timestamp_ms < 0 {
+        let allowed = "milliseconds since the Unix epoch, or 0 for the broker's time";
+        return Err(RequestError::invalid(&format!("records[{i}].timestamp_ms"), r.timestamp_ms, allowed));
+    }
+    if r.headers.len() > limits::MAX_HEADERS {
+        RequestError::check_count(&format!("records[{i}].headers"), r.headers.len(), 0, limits::MAX_HEADERS)?;
+    }
+    if topic.compacted && r.key.is_none() {
+        let field = format!("records[{i}].key");
+        return Err(RequestError::field(ErrorCode::KeyRequired, &field, "the topic is compacted", "a key"));
+    }
+    if HEADER_BYTES + size > topic.max_batch {
+        let why = format!("the record takes {} bytes in a batch", HEADER_BYTES + size);
+        let allowed = format!("at most {} bytes, the topic's max.message.bytes", topic.max_batch);
+        return Err(RequestError::field(
+            ErrorCode::MessageTooLarge,
+            &format!("records[{i}]"),
+            &why,
+            &allowed,
+        ));
+    }
+    Ok(())
 }

@@ -33,11 +33,14 @@ pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
 pub(super) const RETRIES: RetryPolicy = RetryPolicy {
     // The owner has waited for space already.
     full_disks: FullDisks::StopUnlessInDoubt,
-    doubt: Doubt::Unknown(|last| {
-        RequestError::outcome_unknown(format!("the record may have been written: {last} ({})", last.code()))
-    }),
+    doubt: Doubt::Unknown(|last| may_be_written(&last)),
     ..RetryPolicy::IDEMPOTENT
 };
+
+/// The error of a record that an earlier attempt has left in doubt, and whose last attempt has failed with `last`.
+pub(super) fn may_be_written(last: &RequestError) -> RequestError {
+    RequestError::outcome_unknown(format!("the record may have been written: {last} ({})", last.code()))
+}
 
 /// Queues records for a partition, and starts its sender if necessary. The request must be authorized.
 pub(super) fn submit(messages: &Arc<Messages>, id: PartitionId, submission: Arc<Submission>) {

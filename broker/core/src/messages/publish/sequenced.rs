@@ -114,32 +114,51 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
             let producer = producer_fields("publisher", request)?;
-            let default_key = [request.producer, request.sequence.into()].map(i64::to_be_bytes).concat();
-            let (default_key, refusal) = (Some(&default_key[..]), refusal.as_ref());
-            let routing = Routing { partition, default_key, request: Some(request), refusal };
-            let Routed { ctx, topic, routes, parts, permits: _permits, refusal, .. } =
-                self.route_records(ctx, topic, records, routing, LengthCheck::Needed, provenance).await?;
-            // The request is authorized and charged already.
-            let ctx = RequestContext::system(ctx.deadline);
-            let mut writes: Vec<BoxFuture<'_, ()>> = Vec::with_capacity(parts.len());
-            for (&index, submission) in &parts {
-                let id = PartitionId { topic: topic.id, index };
-                let to = Destination { messages: self, ctx: &ctx, topic: &topic, id };
-                let share = Share { to, producer, records: submission.records() };
-                match &refusal {
-                    Some(refusal) => writes.push(Box::pin(refuse_new(share, submission, refusal))),
-                    None => writes.push(Box::pin(write_partition(share, submission))),
-                }
-            }
-            join_all(writes).await;
-            let results = results(routes, &parts)?;
-            total_failure(&results).map_or(Ok(results), Err)
+            let (key, refusal) = (default_key(request), refusal.as_ref());
+            let (default_key, request) = (Some(&key[..]), Some(request));
+            let routing = Routing { partition, default_key, request, refusal, is_pipelined: false };
+            self.write_sequenced(ctx, topic, records, producer, routing, provenance).await
         })
+    }
+
+    /// Writes the request in `routing`, whose first batch in each partition has the fields `producer`.
+    pub(super) async fn write_sequenced(
+        &self,
+        ctx: &RequestContext,
+        topic: &str,
+        records: Vec<Record>,
+        producer: ProducerFields,
+        routing: Routing<'_>,
+        provenance: Provenance,
+    ) -> Result<Vec<Published>, RequestError> {
+        let Routed { ctx, topic, routes, parts, permits: _permits, refusal, .. } =
+            self.route_records(ctx, topic, records, routing, LengthCheck::Needed, provenance).await?;
+        // The request is authorized and charged already.
+        let ctx = RequestContext::system(ctx.deadline);
+        let mut writes: Vec<BoxFuture<'_, ()>> = Vec::with_capacity(parts.len());
+        for (&index, submission) in &parts {
+            let id = PartitionId { topic: topic.id, index };
+            let to = Destination { messages: self, ctx: &ctx, topic: &topic, id };
+            let share =
+                Share { to, producer, records: submission.records(), is_pipelined: routing.is_pipelined };
+            match &refusal {
+                Some(refusal) => writes.push(Box::pin(refuse_new(share, submission, refusal))),
+                None => writes.push(Box::pin(write_partition(share, submission, 0))),
+            }
+        }
+        join_all(writes).await;
+        let results = results(routes, &parts)?;
+        total_failure(&results).map_or(Ok(results), Err)
     }
 }
 
+/// Stands in for the key of records without one, so that every attempt of a request sends them to the same partition.
+pub(super) fn default_key(request: RequestSequence) -> Vec<u8> {
+    [request.producer, request.sequence.into()].map(i64::to_be_bytes).concat()
+}
+
 /// The producer fields of the request's first batch in each partition.
-fn producer_fields(field: &str, request: RequestSequence) -> Result<ProducerFields, RequestError> {
+pub(super) fn producer_fields(field: &str, request: RequestSequence) -> Result<ProducerFields, RequestError> {
     if request.producer < 0 {
         let allowed = "an id that the broker returned";
         return Err(RequestError::invalid(&format!("{field}.id"), request.producer, allowed));
@@ -162,10 +181,11 @@ async fn refuse_new(share: Share<'_>, submission: &Submission, refusal: &Request
     submission.fail_rest(refusal);
 }
 
-/// Writes the records of one partition in order, and stops at the first failure. The outcomes are left in `submission`.
-async fn write_partition(share: Share<'_>, submission: &Arc<Submission>) {
+/// Writes the records of one partition in order, from the index `next` on, and stops at the first failure. The outcomes are left
+/// in `submission`, which has those of the earlier records.
+pub(super) async fn write_partition(share: Share<'_>, submission: &Arc<Submission>, mut next: usize) {
     let Destination { messages, ctx, topic, .. } = share.to;
-    let (mut next, mut has_appended) = (0, false);
+    let mut has_appended = false;
     loop {
         let mut queue = VecDeque::from([submission.clone()]);
         let Some(batch) = Batch::fill(&mut queue, topic.max_batch) else { return };
@@ -205,6 +225,7 @@ async fn write_batch(share: Share<'_>, first: usize, batch: &Batch) -> Result<St
         }
         Err(error) => match error.code() {
             ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence => (None, None),
+            ErrorCode::ProducerFenced if share.is_pipelined => (None, Some(superseded())),
             ErrorCode::ProducerFenced => return Err(superseded()),
             _ if error.refuses_new_records() => (None, Some(error)),
             _ => return Err(error),
@@ -219,6 +240,7 @@ async fn look_up(share: Share<'_>, first: usize, base: Option<Offset>) -> Result
     Ok(match share.find(first, base).await.map_err(cannot_compare)? {
         Earlier::Same(offsets) => (!offsets.is_empty()).then_some(Step::Found(offsets)),
         Earlier::Different => Some(Step::Failed(reused())),
+        Earlier::Superseded => return Err(superseded()),
         Earlier::Unknown => Some(Step::Failed(RequestError::outcome_unknown(
             "an earlier request with this publisher was written, but its records can no longer be compared with these",
         ))),

@@ -4,6 +4,7 @@ mod admission;
 pub(super) mod appends;
 mod checks;
 pub(crate) mod copies;
+mod dead_letter;
 mod dedup;
 mod dropped;
 mod fallback;

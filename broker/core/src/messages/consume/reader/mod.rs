@@ -11,22 +11,25 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_runtime::retry::{Backoff, Retry};
-use tidemill_types::{ErrorCode, Offset, PartitionId, Revision, TopicId, user::ResourceKind};
+use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
 
 use super::{
+    TICK,
     chunk::Chunk,
+    demand::{check_stall, closed},
     failures::Failures,
-    fetch::{Fetched, Wanted, fetch},
+    fetch::{FetchTerms, Fetched, Wanted, fetch},
     member::{Held, Membership},
     options::Options,
     pace::Pace,
     positions::{Grant, Positions},
     renewal::Renewal,
     start,
+    topics::FollowedTopics,
 };
 use crate::{
     access::RequestContext,
@@ -38,8 +41,6 @@ use crate::{
     routing::Target,
 };
 
-/// How often failed partitions are retried and timeouts are checked.
-const TICK: Duration = Duration::from_millis(250);
 /// Commits go through any broker, so the stream polls the coordinator: this often while nothing waits for them. The interval grows
 /// to a quarter of the time since the last response, so a consumer that leaves its last records uncommitted costs little.
 const COMMIT_POLL: Duration = Duration::from_secs(1);
@@ -47,10 +48,6 @@ const MAX_COMMIT_POLL: Duration = Duration::from_secs(30);
 /// The same while the stream is about to pause, or a revocation or renewal is waiting.
 const URGENT_COMMIT_POLL: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
 const COMMIT_POLL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A client that has not read a response for this long is disconnected.
-const STALL: Duration = Duration::from_secs(300);
-/// The same while other streams are waiting for memory.
-const STALL_UNDER_PRESSURE: Duration = Duration::from_secs(10);
 
 /// The front's request for the next response.
 pub(super) type Demand = oneshot::Sender<Consumed>;
@@ -71,12 +68,7 @@ pub(super) struct Reader {
     renewal: Option<Renewal>,
     membership: Membership,
     holding: watch::Sender<Held>,
-    /// Without a group: the topics and partition counts that are being read.
-    topics: BTreeMap<TopicId, u32>,
-    /// The revision of the metadata that `topics` is from.
-    followed: Option<Revision>,
-    /// The topic that the client knows by each name.
-    known: BTreeMap<Arc<str>, TopicId>,
+    topics: FollowedTopics,
     started: Option<oneshot::Sender<()>>,
 
     demand: Option<Demand>,
@@ -111,20 +103,16 @@ impl Reader {
         holding: watch::Sender<Held>,
         started: oneshot::Sender<()>,
     ) -> Self {
-        let named = |id: &TopicId| Some((Arc::from(messages.metadata.topic_name_of(*id)?), *id));
-        let known = options.initial.keys().filter_map(named).collect();
         Self {
+            topics: FollowedTopics::new(&messages.metadata, &options),
             messages,
             ctx,
-            known,
-            followed: None,
             pace: options.pace(Instant::now()),
             renewal: None,
             options: Arc::new(options),
             positions: Positions::default(),
             membership: Membership::default(),
             holding,
-            topics: BTreeMap::new(),
             started: Some(started),
             demand: None,
             chunks: VecDeque::new(),
@@ -182,7 +170,6 @@ impl Reader {
                 demand = demands.recv() => {
                     self.sent.clear();
                     self.demand = demand;
-                    let closed = || RequestError::new(ErrorCode::NotReady, "the client closed the stream");
                     self.demand.as_ref().map(drop).ok_or_else(closed)
                 }
             };
@@ -215,10 +202,15 @@ impl Reader {
         self.failed.clear();
         self.tick_pace();
         if self.options.report_failures {
-            self.note_missing_owners();
+            self.failures.retain(|id| self.positions.next(id).is_some());
+            for (id, _) in self.positions.readable() {
+                self.failures.check_owner(&self.messages, id, Instant::now());
+            }
         }
-        if self.options.join.is_none() {
-            self.follow_topics()?;
+        if self.options.join.is_none()
+            && let Some(grants) = self.topics.follow(&self.messages.metadata, &self.ctx, &self.options)?
+        {
+            self.positions.assign(&grants, &[], Instant::now());
         }
         self.positions
             .expire_deleted(Instant::now(), |id| self.messages.metadata.live_topic_name(id.topic).is_none());
@@ -231,12 +223,8 @@ impl Reader {
             // They are fetched again when the client is ready for them.
             self.chunks.clear();
         }
-        let patience = if pressure { STALL_UNDER_PRESSURE } else { STALL };
-        if self.demand.is_none() && self.sent_at.elapsed() > patience {
-            let seconds = patience.as_secs();
-            return Err(RequestError::overloaded(format!(
-                "the client has not read the stream for {seconds} s"
-            )));
+        if self.demand.is_none() {
+            check_stall(self.sent_at.elapsed(), pressure)?;
         }
         Ok(())
     }
@@ -256,35 +244,15 @@ impl Reader {
         if is_done { Err(RequestError::connection_renewed()) } else { Ok(()) }
     }
 
-    /// A partition without an owner is not fetched, so no fetch fails.
-    fn note_missing_owners(&mut self) {
-        self.failures.retain(|id| self.positions.next(id).is_some());
-        for (id, _) in
-            self.positions.readable().filter(|(id, _)| self.messages.router.owner_of(*id).is_none())
-        {
-            if let Some(topic) = self.messages.metadata.live_topic_name(id.topic) {
-                self.failures.failed(
-                    id,
-                    RequestError::no_owner(&format!("{topic}/{}", id.index)),
-                    Instant::now(),
-                );
-            }
-        }
-    }
-
     fn on_event(&mut self, event: Event) -> Result<(), RequestError> {
         match event {
             Event::Fetched(target, wanted, fetched) => {
                 self.fetching.remove(&target);
-                let Fetched { chunks, charge, failed } = fetched?;
+                let Fetched { chunks, charge, failed, .. } = fetched?;
                 self.chunks.extend(chunks.into_iter().map(|chunk| (chunk, charge.clone())));
                 self.failed.extend(failed.iter().map(|(id, _)| *id));
                 if self.options.report_failures {
-                    let asked: BTreeSet<PartitionId> = wanted.iter().map(|(id, ..)| *id).collect();
-                    self.failures.retain(|id| !asked.contains(&id) || self.failed.contains(&id));
-                    for (id, error) in failed {
-                        self.failures.failed(id, error, Instant::now());
-                    }
+                    self.failures.fetched(&wanted, failed, Instant::now());
                 }
             }
             Event::Started(generation, starts) => {
@@ -311,34 +279,6 @@ impl Reader {
                     self.report_held();
                 }
             }
-        }
-        Ok(())
-    }
-
-    /// Without a group, the stream reads every partition of the topics that it selects now.
-    fn follow_topics(&mut self) -> Result<(), RequestError> {
-        if !self.options.selection.may_have_changed(&self.messages.metadata, &mut self.followed) {
-            return Ok(());
-        }
-        let existing = self.options.selection.topics(&self.messages.metadata, &self.ctx);
-        let topics: BTreeMap<_, _> = existing.iter().map(|t| (t.id, t.count.get())).collect();
-        if topics != self.topics {
-            self.options.selection.check_partitions(topics.values().map(|count| *count as usize).sum())?;
-            let is_new =
-                |id: &TopicId| !self.topics.contains_key(id) && !self.options.initial.contains_key(id);
-            for topic in existing.iter().filter(|t| self.options.filter.is_some() && is_new(&t.id)) {
-                self.ctx.audit_read(ResourceKind::Topic, &topic.name);
-            }
-            let partitions =
-                |(&topic, &count)| (0..count).map(move |index| (PartitionId { topic, index }, 0));
-            // A deleted topic can be restored with its id, so its positions are kept until its name is reused or it is purged.
-            let restorable =
-                self.topics.iter().filter(|(id, _)| self.messages.metadata.live_topic_name(**id).is_some());
-            let all: BTreeMap<_, _> = restorable.chain(&topics).collect();
-            let grants: Vec<Grant> =
-                all.iter().map(|(id, count)| (*id, *count)).flat_map(partitions).collect();
-            self.positions.assign(&grants, &[], Instant::now());
-            self.topics = all.into_iter().map(|(id, count)| (*id, *count)).collect();
         }
         Ok(())
     }
@@ -403,9 +343,10 @@ impl Reader {
             wanted.rotate_left(first);
             self.fetching.insert(target.clone());
             let (messages, ctx) = (self.messages.clone(), self.ctx.clone());
-            let (isolation, filter) = (self.options.isolation, self.options.filter.clone());
+            let terms =
+                FetchTerms { filter: self.options.filter.clone(), ..FetchTerms::new(self.options.isolation) };
             self.requests.push(Box::pin(async move {
-                let fetched = fetch(&messages, &ctx, &target, &wanted, isolation, filter).await;
+                let fetched = fetch(&messages, &ctx, &target, &wanted, &terms).await;
                 Event::Fetched(target, wanted, fetched)
             }));
         }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_types::{Offset, PartitionId, TopicId};
+use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::{Demand, Reader};
@@ -11,15 +11,13 @@ use crate::{
     error::RequestError,
     messages::{
         consume::{
-            MAX_PARTITIONS,
+            RESPONSE_BYTES,
             chunk::{Room, Stop},
         },
         token::{NUMBERS_PER_RESPONSE, Token},
     },
 };
 
-/// Records in one response. With the largest token, it stays under 3 MiB, and so under gRPC's default limit of 4 MiB.
-const RESPONSE_BYTES: usize = 2 << 20;
 /// A stream that only skips records sends a token, or else its positions, this often.
 const SKIP_REPORT: Duration = Duration::from_secs(1);
 /// Positions or revocations in one response. They take about as much room as the largest token.
@@ -67,9 +65,9 @@ impl Reader {
                 );
             }
             if bytes > 0 {
-                response
-                    .recreated
-                    .extend(self.is_recreated(&part.topic, chunk.id.topic).then(|| part.topic.clone()));
+                let is_recreated =
+                    self.topics.is_recreated(&self.messages.metadata, &part.topic, chunk.id.topic);
+                response.recreated.extend(is_recreated.then(|| part.topic.clone()));
                 response.partitions.push(part);
                 self.sent.push(charge.clone());
             }
@@ -81,10 +79,7 @@ impl Reader {
             break;
         }
         let Some(demand) = self.demand.take_if(|_| !room.is_empty || has_reports) else { return Ok(()) };
-        for (id, error) in self.failures.take_reports() {
-            let topic = self.messages.metadata.topic_name_of(id.topic).unwrap_or_default();
-            response.failures.push((topic, id.index, error));
-        }
+        response.failures = self.failures.take_named(&self.messages.metadata);
         self.report_positions(&mut response);
         if commits_skipped {
             self.positions.deliver_skipped();
@@ -120,15 +115,6 @@ impl Reader {
         self.send(demand, Consumed { revoked, ..Consumed::default() })
     }
 
-    /// Whether the client knows another topic by this name. It is told only once.
-    fn is_recreated(&mut self, name: &Arc<str>, id: TopicId) -> bool {
-        // A pattern can match any number of short-lived topics.
-        if self.known.len() > 2 * MAX_PARTITIONS {
-            self.known.retain(|_, id| self.messages.metadata.live_topic_name(*id).is_some());
-        }
-        self.known.insert(name.clone(), id).is_some_and(|known| known != id)
-    }
-
     fn send(&mut self, demand: Demand, mut response: Consumed) -> Result<(), RequestError> {
         if let Some(a) = &self.membership.assignment {
             let (index, offsets, spans) = self.positions.issue_token();
@@ -159,7 +145,8 @@ impl Reader {
             let topic = self.messages.metadata.live_topic_name(id.topic);
             if let (Some(topic), Some(next)) = (topic, self.positions.next(id)) {
                 let name: Arc<str> = Arc::from(topic.as_str());
-                response.recreated.extend(self.is_recreated(&name, id.topic).then_some(name));
+                let is_recreated = self.topics.is_recreated(&self.messages.metadata, &name, id.topic);
+                response.recreated.extend(is_recreated.then_some(name));
                 response.positions.push((topic, id.index, next));
             }
         }

@@ -1,0 +1,146 @@
+//! Consuming with independent partitions. The client reports its progress on the stream, and the broker commits it.
+//!
+//! `assignments`, `slot` and `schedule` are pure state machines, and `task` does their I/O.
+
+mod assignments;
+mod options;
+mod schedule;
+mod slot;
+mod task;
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemill_types::ErrorCode;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use self::{options::StreamOptions, task::StreamTask};
+use super::{
+    START_WAIT, demand,
+    member::{Member, MemberLink},
+};
+use crate::{
+    access::RequestContext,
+    api::{ConsumeProgress, ConsumeStreamStart, Delivered},
+    deadline::Deadline,
+    error::RequestError,
+    messages::{Messages, commit::commit_once, token::Token},
+    routing::{RetryPolicy, with_retry_deadline},
+};
+
+/// How long the last commit is retried after the client has closed its side. That outlasts a failover of the coordinator.
+const CLOSE_COMMIT: Duration = Duration::from_secs(10);
+/// The same for a stream that ends with an error. A broker that stops closes its connections after two seconds.
+const ERROR_COMMIT: Duration = Duration::from_millis(700);
+
+type Requests = BoxStream<'static, Result<ConsumeProgress, RequestError>>;
+type Responses = BoxStream<'static, Result<Delivered, RequestError>>;
+/// The front's request for the next response.
+type Demand = oneshot::Sender<Delivered>;
+
+/// The client's side of a stream's task.
+struct Connection {
+    requests: Requests,
+    demands: mpsc::Receiver<Demand>,
+}
+
+impl Messages {
+    /// Like [`Self::consume`], but each partition has its own position and its own share of the window, which `requests` advance.
+    /// When they end, the stream commits, leaves its group and ends without an error. Its first response is empty.
+    ///
+    /// # Errors
+    /// As [`Self::consume`].
+    pub fn consume_stream<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        start: ConsumeStreamStart,
+        requests: Requests,
+    ) -> BoxFuture<'a, Result<Responses, RequestError>> {
+        Box::pin(async move {
+            let options = StreamOptions::new(self, &with_retry_deadline(ctx), start).await?;
+            let (asking, demands) = mpsc::channel(1);
+            let (started, has_started) = oneshot::channel();
+            let connection = Connection { requests, demands };
+            let task = tokio::spawn(run(self.clone(), ctx.clone(), options, connection, started));
+            // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
+            let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
+            let first = futures::stream::iter([Ok(Delivered::default())]);
+            Ok(first.chain(demand::responses(asking, task)).boxed())
+        })
+    }
+}
+
+/// Serves one stream to its end.
+async fn run(
+    messages: Arc<Messages>,
+    ctx: RequestContext,
+    options: StreamOptions,
+    connection: Connection,
+    started: oneshot::Sender<()>,
+) -> Result<(), RequestError> {
+    let (deadline, ctx) = (ctx.deadline, ctx.with_deadline(Deadline::NONE));
+    let (mut member, MemberLink { assignments, holding, reporting }) =
+        Member::link(&messages, &ctx, options.consume.join.as_ref());
+    let mut task =
+        Box::new(StreamTask::new(messages.clone(), ctx.clone(), options, holding, reporting, started));
+    let end = {
+        let mut membership = stay_member(member.as_mut()).boxed().fuse();
+        let end = tokio::select! {
+            biased;
+            () = deadline.wait() => Err(RequestError::deadline()),
+            error = ctx.principal.ended() => Err(error),
+            error = &mut membership => Err(error),
+            end = task.run(connection, assignments) => end,
+        };
+        let last = task.last_commit();
+        // Its memory and its fetches are no longer needed.
+        drop(task);
+        let patience = if end.is_ok() { CLOSE_COMMIT } else { ERROR_COMMIT };
+        // The member must stay in the group meanwhile. If it cannot, the commit reports that.
+        let heartbeats = async {
+            membership.await;
+            std::future::pending::<Result<(), RequestError>>().await
+        };
+        let committed = tokio::select! {
+            biased;
+            committed = Box::pin(commit_last(&messages, &ctx, last, patience)) => committed,
+            never = heartbeats => never,
+        };
+        if let Err(error) = &committed {
+            tracing::debug!(%error, "cannot commit the last progress of a stream");
+        }
+        end.and(committed)
+    };
+    if let Some(member) = member {
+        member.leave().await;
+    }
+    end
+}
+
+/// Runs the member, if there is one, until it cannot stay in its group.
+async fn stay_member(member: Option<&mut Member>) -> RequestError {
+    match member {
+        Some(member) => member.run().await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn commit_last(
+    messages: &Messages,
+    ctx: &RequestContext,
+    token: Option<Token>,
+    patience: Duration,
+) -> Result<(), RequestError> {
+    let Some(token) = token else { return Ok(()) };
+    // The stream may have ended because the caller's access has, or because this broker stops.
+    let (ctx, never) = (ctx.elevated().with_deadline(Deadline::within(patience)), CancellationToken::new());
+    let attempt = |_: bool| commit_once(messages, &ctx, &token);
+    let refusals = RetryPolicy::IDEMPOTENT.run(ctx.deadline, &never, attempt).await?;
+    refusals.into_iter().flatten().find(|error| !is_deleted(error)).map_or(Ok(()), Err)
+}
+
+/// Whether a commit was refused because its topic is gone.
+fn is_deleted(error: &RequestError) -> bool {
+    matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::TopicTombstoned)
+}

@@ -1,0 +1,132 @@
+//! One assignment: how far its partition is delivered, processed and committed. A pure state machine.
+
+use std::collections::VecDeque;
+
+use tidemill_types::{HandlerFailures, Offset};
+use tokio::time::Instant;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The client has not been told about it.
+    New,
+    Active,
+    /// It waits for the client's release. It has a time at which it is lost only if another member waits for it.
+    Revoked(Option<Instant>),
+    /// It has ended for the client, and is kept until its progress is committed.
+    Ending,
+}
+
+/// Why the client takes no records of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hold {
+    Paused,
+    BackingOff,
+}
+
+#[derive(Debug)]
+pub(super) struct Slot {
+    pub(super) id: u64,
+    /// The member epoch at which the partition was assigned.
+    pub(super) epoch: u64,
+    pub(super) phase: Phase,
+    /// The next offset to deliver.
+    pub(super) next: Offset,
+    /// The offset before which reading ends.
+    pub(super) end: Option<Offset>,
+    /// The highest value that `next` has had.
+    pub(super) delivered: Offset,
+    pub(super) processed: Offset,
+    pub(super) committed: Offset,
+    pub(super) rewinds: u64,
+    pub(super) hold: Option<Hold>,
+    /// It has not advanced since a back-off, so it gets one delivery at a time.
+    pub(super) is_probing: bool,
+    /// Records at `next` are known to exist.
+    pub(super) is_behind: bool,
+    /// The number of the stream's latest delivery that was for it.
+    pub(super) served: u64,
+    /// The failures since it last advanced, and the time of the first.
+    pub(super) failures: Option<(Instant, HandlerFailures)>,
+    /// The bytes that become free once everything before each offset is processed, in order.
+    unprocessed: VecDeque<(Offset, usize)>,
+    /// Their sum.
+    bytes: usize,
+}
+
+impl Slot {
+    pub(super) fn new(id: u64, epoch: u64, start: Offset, end: Option<Offset>) -> Self {
+        Self {
+            id,
+            epoch,
+            phase: Phase::New,
+            next: start,
+            end,
+            delivered: start,
+            processed: start,
+            committed: start,
+            rewinds: 0,
+            hold: None,
+            is_probing: false,
+            is_behind: false,
+            served: 0,
+            failures: None,
+            unprocessed: VecDeque::new(),
+            bytes: 0,
+        }
+    }
+
+    /// What it holds of the window.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        self.end.is_some_and(|end| self.next >= end)
+    }
+
+    /// Whether it may get a delivery while it holds less than `share`.
+    pub(super) fn takes(&self, share: usize) -> bool {
+        self.phase == Phase::Active
+            && self.hold.is_none()
+            && !self.is_at_end()
+            && self.bytes < share
+            && (!self.is_probing || self.next == self.processed)
+    }
+
+    /// Counts `bytes` until everything before `end` is processed. Small amounts are joined up to `grain`, which bounds their number.
+    pub(super) fn occupy(&mut self, end: Offset, bytes: usize, grain: usize) {
+        self.bytes += bytes;
+        if let Some(last) = self.unprocessed.back_mut().filter(|last| last.1 < grain) {
+            *last = (end, last.1 + bytes);
+        } else {
+            self.unprocessed.push_back((end, bytes));
+        }
+    }
+
+    /// Everything before `offset`, which is at most `delivered`, is processed. Returns whether that is progress.
+    pub(super) fn advance(&mut self, offset: Offset) -> bool {
+        if offset <= self.processed {
+            return false;
+        }
+        // After a rewind, the client can still finish a record that it had received before.
+        (self.processed, self.next) = (offset, self.next.max(offset));
+        (self.is_probing, self.failures) = (false, None);
+        let done = self.unprocessed.partition_point(|(end, _)| *end <= offset);
+        self.bytes -= self.unprocessed.drain(..done).map(|(_, bytes)| bytes).sum::<usize>();
+        true
+    }
+
+    /// The client has dropped its unprocessed records.
+    pub(super) fn rewind(&mut self, hold: Hold) {
+        self.is_behind |= self.next > self.processed;
+        self.is_probing |= hold == Hold::BackingOff;
+        (self.next, self.hold) = (self.processed, Some(hold));
+        self.rewinds += 1;
+        self.free();
+    }
+
+    /// Gives up its part of the window.
+    pub(super) fn free(&mut self) {
+        (self.unprocessed, self.bytes) = (VecDeque::new(), 0);
+    }
+}

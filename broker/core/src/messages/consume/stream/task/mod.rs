@@ -1,0 +1,341 @@
+//! The event loop of one stream.
+
+mod commits;
+mod fetches;
+mod respond;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{
+    StreamExt,
+    future::{AbortHandle, BoxFuture},
+    stream::FuturesUnordered,
+};
+use tidemill_group::HandlerReport;
+use tidemill_types::{ErrorCode, PartitionId};
+use tokio::{
+    sync::{oneshot, watch},
+    time::{Instant, MissedTickBehavior, interval, sleep_until},
+};
+
+use self::fetches::{Start, Undelivered};
+use super::{
+    Connection, Demand,
+    assignments::{Assignments, Uncommitted},
+    options::StreamOptions,
+    schedule::{FetchLane, FetchSchedule},
+    slot::Phase,
+};
+use crate::{
+    access::RequestContext,
+    api::ConsumeProgress,
+    error::RequestError,
+    memory::Charge,
+    messages::{
+        Messages,
+        consume::{
+            MAX_PARTITIONS, TICK,
+            demand::{check_stall, closed},
+            failures::Failures,
+            fetch::{Fetched, Wanted},
+            member::{Held, Membership},
+            positions::Grant,
+            renewal::Renewal,
+            topics::{FollowedTopics, all_partitions},
+        },
+    },
+};
+
+/// How long a broker that stops waits for the client to release its partitions. It closes its connections after two seconds.
+const STOP_WAIT: Duration = Duration::from_millis(600);
+
+enum Event {
+    /// The generation of the membership, and the starts that were found for it.
+    Started(u64, Vec<Start>),
+    Fetched(FetchLane, Vec<Wanted>, Result<Fetched, RequestError>),
+    /// A long poll has made way for another.
+    Replaced,
+    /// Each offset with its error, if it has one.
+    Committed(Vec<(Uncommitted, Option<RequestError>)>),
+}
+
+pub(super) struct StreamTask {
+    messages: Arc<Messages>,
+    ctx: RequestContext,
+    options: Arc<StreamOptions>,
+    assignments: Assignments,
+    topics: FollowedTopics,
+    membership: Membership,
+    holding: watch::Sender<Held>,
+    reporting: watch::Sender<Option<HandlerReport>>,
+    started: Option<oneshot::Sender<()>>,
+    /// Set once the connection has been renewed, if the client allows that.
+    renewal: Option<Renewal>,
+    /// Set once the broker stops: when the stream ends at the latest.
+    stop_at: Option<Instant>,
+
+    demand: Option<Demand>,
+    /// At most the result of one fetch for each lane.
+    undelivered: Vec<Undelivered>,
+    /// The memory of the latest response.
+    sent: Vec<Arc<Charge>>,
+    sent_at: Instant,
+
+    events: FuturesUnordered<BoxFuture<'static, Event>>,
+    schedule: FetchSchedule,
+    /// Ends the fetch that runs in each lane.
+    fetching: BTreeMap<FetchLane, AbortHandle>,
+    /// Whether a fetch may have become possible since they were last planned.
+    needs_plan: bool,
+    /// Partitions that are not fetched again before the next tick.
+    failed: BTreeSet<PartitionId>,
+    /// It stays empty unless the client has asked for reports.
+    failures: Failures,
+    is_starting: bool,
+    is_committing: bool,
+    /// The number of the latest commit.
+    commits: u64,
+}
+
+impl StreamTask {
+    pub(super) fn new(
+        messages: Arc<Messages>,
+        ctx: RequestContext,
+        options: StreamOptions,
+        holding: watch::Sender<Held>,
+        reporting: watch::Sender<Option<HandlerReport>>,
+        started: oneshot::Sender<()>,
+    ) -> Self {
+        let revoke_timeout = options.consume.join.is_some().then_some(options.consume.revoke_timeout);
+        let mut assignments = Assignments::new(options.window as usize, revoke_timeout);
+        if options.until_end {
+            assignments.assign(
+                &options.chosen(all_partitions(&options.consume.initial)),
+                &[],
+                Instant::now(),
+            );
+        }
+        Self {
+            topics: FollowedTopics::new(&messages.metadata, &options.consume),
+            messages,
+            ctx,
+            options: Arc::new(options),
+            assignments,
+            membership: Membership::default(),
+            holding,
+            reporting,
+            started: Some(started),
+            renewal: None,
+            stop_at: None,
+            demand: None,
+            undelivered: Vec::new(),
+            sent: Vec::new(),
+            sent_at: Instant::now(),
+            events: FuturesUnordered::new(),
+            schedule: FetchSchedule::default(),
+            fetching: BTreeMap::new(),
+            needs_plan: false,
+            failed: BTreeSet::new(),
+            failures: Failures::default(),
+            is_starting: false,
+            is_committing: false,
+            commits: 0,
+        }
+    }
+
+    /// Runs until the client closes its side, everything is read, or the stream must end with an error.
+    pub(super) async fn run(
+        &mut self,
+        Connection { mut requests, mut demands }: Connection,
+        mut memberships: watch::Receiver<Membership>,
+    ) -> Result<(), RequestError> {
+        let mut tick = interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut stopping = Box::pin(self.messages.node.stopping().clone().cancelled_owned());
+        let mut renewed = Box::pin(self.ctx.connection_renewed().cancelled_owned());
+        loop {
+            let wake_at = self.wake_at();
+            tokio::select! {
+                biased;
+                Ok(()) = memberships.changed() => {
+                    let membership = memberships.borrow_and_update().clone();
+                    self.on_membership(membership)?;
+                }
+                () = &mut stopping, if self.stop_at.is_none() => self.stop_at = Some(Instant::now() + STOP_WAIT),
+                () = &mut renewed, if self.options.consume.allow_renewal && self.renewal.is_none() => {
+                    self.renewal = Some(Renewal::new(self.options.consume.revoke_timeout, Instant::now()));
+                }
+                _ = tick.tick() => self.on_tick()?,
+                () = sleep_until(wake_at.unwrap_or(self.sent_at)), if wake_at.is_some() => {}
+                Some(event) = self.events.next() => self.on_event(event)?,
+                request = requests.next() => {
+                    let Some(request) = request else { return Ok(()) };
+                    self.on_request(&request?)?;
+                }
+                demand = demands.recv() => {
+                    self.sent.clear();
+                    self.demand = Some(demand.ok_or_else(closed)?);
+                }
+            }
+            self.hand_over()?;
+            self.start_commit();
+            self.report_held();
+            self.respond()?;
+            if self.options.until_end && self.assignments.is_complete() {
+                return Ok(());
+            }
+            self.start_fetches();
+        }
+    }
+
+    fn wake_at(&self) -> Option<Instant> {
+        let commit_at = self.assignments.commit_at().filter(|_| !self.is_committing);
+        [commit_at, self.schedule.restart_at, self.stop_at].into_iter().flatten().min()
+    }
+
+    fn on_membership(&mut self, membership: Membership) -> Result<(), RequestError> {
+        if membership.generation != self.membership.generation {
+            self.assignments.leave(Instant::now());
+        }
+        if let Some(a) = &membership.assignment {
+            self.options.consume.selection.check_partitions(a.assigned.len() + a.revoking.len())?;
+        }
+        self.membership = membership;
+        self.apply_assignment();
+        self.find_starts();
+        Ok(())
+    }
+
+    /// The coordinator revokes the partitions of a deleted topic too. They are lost at once, because no commit can succeed.
+    fn apply_assignment(&mut self) {
+        if let Some(a) = &self.membership.assignment {
+            let revoking: Vec<Grant> =
+                a.revoking.iter().copied().filter(|(id, _)| self.exists(*id)).collect();
+            self.assignments.assign(&a.assigned, &revoking, Instant::now());
+        }
+    }
+
+    fn exists(&self, partition: PartitionId) -> bool {
+        self.messages.metadata.live_topic_name(partition.topic).is_some()
+    }
+
+    fn on_request(&mut self, request: &ConsumeProgress) -> Result<(), RequestError> {
+        RequestError::check_count("updates", request.updates.len(), 0, MAX_PARTITIONS)?;
+        let (now, now_ms) = (Instant::now(), self.messages.node.now_ms());
+        for (i, update) in request.updates.iter().enumerate() {
+            self.assignments.update(i, update, now, now_ms)?;
+        }
+        if request.commit_now {
+            self.assignments.commit_by(now);
+        }
+        // Before the records that wait for the window take its room again, so that they cannot shut other partitions out.
+        self.start_fetches();
+        Ok(())
+    }
+
+    fn on_event(&mut self, event: Event) -> Result<(), RequestError> {
+        match event {
+            Event::Started(generation, starts) => self.on_started(generation, starts),
+            Event::Fetched(lane, wanted, fetched) => self.on_fetched(&lane, &wanted, fetched?),
+            Event::Replaced => {}
+            Event::Committed(results) => self.on_committed(results)?,
+        }
+        Ok(())
+    }
+
+    fn on_tick(&mut self) -> Result<(), RequestError> {
+        let now = Instant::now();
+        self.failed.clear();
+        self.needs_plan = true;
+        self.follow_topics()?;
+        self.assignments.expire(now);
+        self.find_starts();
+        if self.options.consume.report_failures {
+            self.failures.retain(|id| {
+                self.assignments.slot(id).is_some_and(|slot| self.assignments.wants_fetch(slot))
+            });
+            for (id, slot) in self.assignments.slots() {
+                if self.assignments.wants_fetch(slot) {
+                    self.failures.check_owner(&self.messages, id, now);
+                }
+            }
+        }
+        if std::mem::take(&mut self.assignments.changes.report) {
+            self.reporting.send_replace(Some(self.assignments.report()));
+        }
+        let pressure = self.messages.consume_budget.is_exhausted();
+        if pressure && self.sent_at.elapsed() > TICK {
+            // They are fetched again when the client is ready for them.
+            self.undelivered.clear();
+        }
+        if self.demand.is_none() {
+            check_stall(self.sent_at.elapsed(), pressure)?;
+        }
+        Ok(())
+    }
+
+    /// A stream that reads to the end keeps the partitions of its start, and cannot finish if one of them is deleted.
+    fn follow_topics(&mut self) -> Result<(), RequestError> {
+        let (metadata, options) = (&self.messages.metadata, &self.options);
+        if options.until_end {
+            for topic in options.consume.initial.keys().copied() {
+                let is_deleted = metadata.live_topic_name(topic).is_none()
+                    || metadata.mirror().table().is_tombstone(topic);
+                let is_unread = |id: &PartitionId| {
+                    id.topic == topic && self.assignments.slot(*id).is_none_or(|slot| !slot.is_at_end())
+                };
+                if is_deleted && self.assignments.held().iter().any(is_unread) {
+                    let why = "a topic was deleted before the stream had read it to its end";
+                    return Err(RequestError::new(ErrorCode::UnknownTopic, why));
+                }
+            }
+        } else if options.consume.join.is_none()
+            && let Some(grants) = self.topics.follow(metadata, &self.ctx, &options.consume)?
+        {
+            self.assignments.assign(&options.chosen(grants), &[], Instant::now());
+        } else if let Some(a) = &self.membership.assignment
+            && a.revoking.iter().any(|(id, _)| self.assignments.slot(*id).is_some() && !self.exists(*id))
+        {
+            // The coordinator has learned of the deletion before this broker.
+            self.apply_assignment();
+        }
+        Ok(())
+    }
+
+    /// Revokes every partition while the broker stops or the connection is renewed. Fails once the stream can end.
+    fn hand_over(&mut self) -> Result<(), RequestError> {
+        let (now, has_advanced) = (Instant::now(), std::mem::take(&mut self.assignments.changes.progress));
+        if let Some(stop_at) = self.stop_at {
+            self.assignments.hand_over(true);
+            let is_awaited = self.assignments.slots().any(|(_, slot)| slot.phase != Phase::Ending);
+            if !is_awaited || now >= stop_at || self.options.consume.join.is_none() {
+                return Err(RequestError::stopping());
+            }
+        } else if let Some(renewal) = &mut self.renewal {
+            if has_advanced {
+                renewal.committed(now);
+            }
+            // If a handler takes too long, the partitions that were released are read again until the next attempt.
+            renewal.alternate(now);
+            self.assignments.hand_over(renewal.is_pausing());
+            if renewal.is_pausing() && self.assignments.slots().next().is_none() {
+                return Err(RequestError::connection_renewed());
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the coordinator what the stream still holds, which confirms revocations.
+    fn report_held(&mut self) {
+        if std::mem::take(&mut self.assignments.changes.held)
+            && let Some(a) = &self.membership.assignment
+        {
+            let (generation, revision) = (self.membership.generation, a.revision);
+            self.holding.send_replace(Held { generation, revision, partitions: self.assignments.held() });
+        }
+    }
+}

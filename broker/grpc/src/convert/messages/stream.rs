@@ -1,0 +1,99 @@
+//! Requests and responses of `ConsumeStream`.
+
+use tidemill_broker_core::{
+    RequestError,
+    api::{
+        ConsumeProgress, ConsumeStreamStart, Delivered, PartitionAction, PartitionAssignment,
+        PartitionDelivery, PartitionUpdate,
+    },
+};
+use tidemill_proto::v1;
+use tidemill_record::Compression;
+use tidemill_types::Offset;
+
+use super::{consume_request, failures, positions};
+use crate::convert::{fetch, optional, record};
+
+/// `given` is the field of a stream's first request.
+pub(crate) fn start(given: Option<v1::ConsumeStreamStart>) -> Result<ConsumeStreamStart, RequestError> {
+    let start = given.ok_or_else(|| RequestError::missing("start", "a start in the first request"))?;
+    let consume = start.consume.ok_or_else(|| RequestError::missing("start.consume", "what to read"))?;
+    let is_listed = |codec: &Compression| start.batch_codecs.contains(&i32::from(codec.id()));
+    let batch_codecs = Compression::ALL.into_iter().filter(is_listed).collect();
+    Ok(ConsumeStreamStart {
+        consume: consume_request(consume)?,
+        window_bytes: optional(start.window_bytes),
+        batch_codecs,
+        partitions: start.partitions,
+        until_end: start.until_end,
+        ends: positions(start.ends),
+    })
+}
+
+/// Any request, once the start was taken out of the first.
+pub(crate) fn progress(request: v1::ConsumeStreamRequest) -> Result<ConsumeProgress, RequestError> {
+    if request.start.is_some() {
+        let allowed = "a start only in the first request";
+        return Err(RequestError::invalid_because("start", "the stream has started already", allowed));
+    }
+    let updates = request.updates.into_iter().enumerate().map(|(i, given)| update(i, given));
+    Ok(ConsumeProgress { updates: updates.collect::<Result<_, _>>()?, commit_now: request.commit_now })
+}
+
+fn update(i: usize, given: v1::PartitionUpdate) -> Result<PartitionUpdate, RequestError> {
+    let action = match v1::PartitionAction::try_from(given.action) {
+        Ok(v1::PartitionAction::Unspecified) => None,
+        Ok(v1::PartitionAction::Pause) => Some(PartitionAction::Pause),
+        Ok(v1::PartitionAction::BackOff) => Some(PartitionAction::BackOff),
+        Ok(v1::PartitionAction::Resume) => Some(PartitionAction::Resume),
+        Ok(v1::PartitionAction::Release) => Some(PartitionAction::Release),
+        Err(_) => {
+            let allowed = "0 none, 1 pause, 2 back off, 3 resume, 4 release";
+            return Err(RequestError::invalid(&format!("updates[{i}].action"), given.action, allowed));
+        }
+    };
+    Ok(PartitionUpdate {
+        assignment: given.assignment,
+        processed: given.processed.map(Offset),
+        failures: given.failures,
+        error: given.error,
+        failing: given.failing,
+        action,
+    })
+}
+
+pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
+    let committed =
+        |(assignment, offset): (u64, Offset)| v1::AssignmentOffset { assignment, offset: offset.0 };
+    v1::ConsumeStreamResponse {
+        assigned: d.assigned.into_iter().map(assignment).collect(),
+        deliveries: d.deliveries.into_iter().map(delivery).collect(),
+        committed: d.committed.into_iter().map(committed).collect(),
+        revoked: d.revoked,
+        lost: d.lost,
+        failures: failures(d.failures),
+    }
+}
+
+fn assignment(a: PartitionAssignment) -> v1::PartitionAssignment {
+    v1::PartitionAssignment {
+        id: a.id,
+        topic: a.topic,
+        partition: a.partition,
+        offset: a.offset.0,
+        end: a.end.map(|end| end.0),
+        recreated: a.recreated,
+    }
+}
+
+fn delivery(d: PartitionDelivery) -> v1::PartitionDelivery {
+    v1::PartitionDelivery {
+        assignment: d.assignment,
+        rewinds: d.rewinds,
+        offset: d.offset.0,
+        next_offset: d.next_offset.0,
+        gap: d.gap.map(fetch::gap),
+        batches: d.batches.into_iter().map(fetch::batch).collect(),
+        records: d.records.into_iter().map(record::to_proto).collect(),
+    }
+}
