@@ -13,7 +13,7 @@ const VALIDATED: [(&str, &str); 3] =
     [("schema.value.validation", "Payload"), ("schema.value.framing", "None"), ("dedup.window.ms", "60000")];
 
 /// Creates the topic `t`, which accepts only integers.
-async fn create(b: &Broker) {
+pub(crate) async fn create(b: &Broker) {
     let (text, r#type) = (r#"{"type": "integer"}"#.to_owned(), v1::SchemaType::Json.into());
     let definition = Some(v1::SchemaDefinition { r#type, text, ..Default::default() });
     let request = v1::ApplySchemaRequest { subject: "t-value".into(), definition, ..Default::default() };

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use futures::future::try_join_all;
+use futures::{StreamExt, future::try_join_all, stream};
+use prost::Message;
 use tidemill_e2e::security::{SecureCluster, https_get, with_token};
 use tidemill_proto::{
     convert::code_of,
@@ -109,6 +110,20 @@ impl Tenant {
         Ok(())
     }
 
+    /// Writes one record of [`RECORD`] bytes with `PublishBatch`.
+    async fn publish_batch(&self) -> Result<()> {
+        let mut messages = MessagesClient::new(self.channel.clone());
+        let init = v1::InitPublisherRequest { topic: "t".to_owned(), ..Default::default() };
+        let publisher = messages.init_publisher(with_token(&self.token, init)?).await?.into_inner().publisher;
+        let records = vec![v1::Record { value: Some(vec![7; RECORD].into()), ..Default::default() }];
+        let records = v1::RecordList { records }.encode_to_vec().into();
+        let request =
+            v1::PublishBatchRequest { topic: "t".to_owned(), records, publisher, ..Default::default() };
+        let response = messages.publish_batch(with_token(&self.token, request)?).await?;
+        ensure!(response.get_ref().failed == 0, "{response:?}");
+        Ok(())
+    }
+
     async fn fetch(&self, offset: i64) -> Result<v1::FetchedPartition> {
         let request = with_token(&self.token, first_partition(offset))?;
         let response = ConsumerClient::new(self.channel.clone()).fetch(request).await?;
@@ -177,6 +192,7 @@ async fn writes_and_requests_are_slowed_and_a_change_reaches_an_open_stream() ->
 
     let publisher = Tenant::new(&secure, "publisher", bytes_in(RATE)).await?;
     is_slowed("Publish", try_join_all((0..RECORDS).map(|_| publisher.publish("t", RECORD)))).await?;
+    is_slowed("PublishBatch", try_join_all((0..RECORDS).map(|_| publisher.publish_batch()))).await?;
     assert!(publisher.produce_stream().await?.credit < free.produce_stream().await?.credit);
 
     let requests = UserQuotas { requests_per_second: 20, ..Default::default() };
@@ -236,6 +252,24 @@ async fn every_way_to_read_is_slowed() -> Result<()> {
         while read < RECORDS {
             read += stream.get_mut().message().await?.context("the stream ended")?.records.len();
         }
+        Ok(())
+    })
+    .await?;
+    is_slowed("ConsumeStream", async {
+        let start = v1::ConsumeStreamStart {
+            consume: Some(v1::ConsumeRequest { topics: vec!["t".to_owned()], ..Default::default() }),
+            batch_codecs: vec![v1::Compression::None.into()],
+            until_end: true,
+            ..Default::default()
+        };
+        let first = v1::ConsumeStreamRequest { start: Some(start), ..Default::default() };
+        let requests = with_token(token, stream::iter([first]).chain(stream::pending()))?;
+        let mut responses = MessagesClient::new(channel.clone()).consume_stream(requests).await?.into_inner();
+        let mut batches = 0;
+        while let Some(response) = responses.message().await? {
+            batches += response.deliveries.iter().map(|delivery| delivery.batches.len()).sum::<usize>();
+        }
+        ensure!(batches == RECORDS, "{batches} batches");
         Ok(())
     })
     .await?;

@@ -3,15 +3,19 @@
 mod bad_input;
 mod consume;
 mod cuts;
+mod dead_letters;
 mod failover;
 mod filter;
 mod membership;
 mod pattern;
+mod pipelined;
 mod publish;
 mod publisher;
 mod rebalance;
 mod renewal;
 mod retries;
+mod session;
+mod streams;
 mod transactions;
 mod window;
 
@@ -22,6 +26,7 @@ use tidemill_broker::BrokerConfig;
 use tidemill_proto::v1::{self, groups_client::GroupsClient, messages_client::MessagesClient};
 use tonic::{Streaming, transport::Channel};
 
+use self::session::{Session, acting, processed, streamed, streamed_batches};
 use crate::harness::{Broker, Cluster, eventually, within};
 
 const TOPIC: &str = "t";

@@ -165,6 +165,28 @@ async fn the_commit_of_a_transaction_ends_the_stream_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stream_with_independent_partitions_ends_once_they_are_released() {
+    let (cluster, a) = start().await;
+    let client = Client::connect(&a).await;
+    let mut messages = client.messages();
+    let opened =
+        Session::through(
+            streamed(renewable()),
+            |requests| async move { messages.consume_stream(requests).await },
+        );
+    let mut member = opened.await.unwrap();
+    member.until(|s| s.records().len() == 3).await;
+    let b = cluster.broker("b").await;
+    member.until(|s| !s.seen.revoked.is_empty()).await;
+    let id = member.seen.revoked[0];
+    member.report(vec![acting(v1::PartitionAction::Release, processed(id, 2))]);
+    assert_renewed(&mut member.responses).await;
+    let mut successor = Session::open(&b, streamed(renewable())).await;
+    assert_numbered(&successor.process(1, None).await, 2..3);
+    stop(cluster, [a, b]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_allows_it_keeps_its_leases_and_the_others_continue() {
     let (cluster, a) = start().await;
     let queues = |b: &Broker| QueuesClient::new(b.channel());
@@ -178,7 +200,13 @@ async fn a_worker_that_allows_it_keeps_its_leases_and_the_others_continue() {
     let client = Client::connect(&a).await;
     let open = async |allow_renewal| {
         let lease_ms = Some(3_600_000);
-        let first = v1::ReceiveStreamRequest { queue: "q".into(), credit: 5, lease_ms, allow_renewal };
+        let first = v1::ReceiveStreamRequest {
+            queue: "q".into(),
+            credit: 5,
+            lease_ms,
+            allow_renewal,
+            ..Default::default()
+        };
         let requests = futures::stream::iter([first]).chain(futures::stream::pending());
         let mut stub = QueuesClient::with_origin(client.0.clone(), client.1.clone());
         stub.receive_stream(requests).await.unwrap().into_inner()

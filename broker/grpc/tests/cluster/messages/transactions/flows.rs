@@ -38,6 +38,47 @@ async fn only_committed_records_are_visible_by_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn stored_batches_hold_no_markers_and_only_committed_records_by_default() {
+    let t = start().await;
+    let [a, b, c] = &t.brokers[..] else { unreachable!() };
+    let first = publish_in(a, &init(a, "writer", 0).await.unwrap(), TOPIC, numbered(100..200)).await.unwrap();
+    let second = publish_in(b, &abort(b, &first).await.unwrap(), TOPIC, numbered(0..100)).await.unwrap();
+    let third = commit_with(c, &second, &[]).await.unwrap();
+    assert_numbered(&receive(&mut consume(a, alone()).await, 100).await.0, 0..100);
+    publish_in(a, &third, TOPIC, numbered(200..300)).await.unwrap();
+
+    for (isolation, count) in [(v1::Isolation::ReadCommitted, 100), (v1::Isolation::ReadUncommitted, 300)] {
+        let request = v1::ConsumeRequest { isolation: isolation.into(), ..alone() };
+        let mut s =
+            Session::open(b, v1::ConsumeStreamStart { until_end: true, ..streamed_batches(request) }).await;
+        s.end().await.unwrap();
+        assert!(s.seen.deliveries.iter().all(|d| d.records.is_empty()));
+        let mut numbers: Vec<usize> = s.records().iter().map(number).collect();
+        numbers.sort_unstable();
+        assert_eq!(numbers, Vec::from_iter(0..count));
+        // The deliveries cover the markers too, so that a group is left with no lag.
+        for assignment in &s.seen.assigned {
+            let last = s.seen.deliveries.iter().rfind(|d| d.assignment == assignment.id);
+            assert_eq!(last.map(|d| d.next_offset), assignment.end);
+        }
+    }
+
+    // An aborted record does not become a dead letter.
+    a.create("dead", 1, &[]).await;
+    let _member = consume(a, in_group()).await;
+    stable_with(a, 1).await;
+    let record = Some(v1::PartitionOffset { topic: TOPIC.into(), partition: 0, offset: 0 });
+    let request = v1::PublishDeadLetterRequest {
+        group: GROUP.into(),
+        record,
+        dead_letter_topic: "dead".into(),
+        ..Default::default()
+    };
+    assert!(stub(a).publish_dead_letter(request).await.unwrap().into_inner().gone);
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_loop_with_stubs_processes_each_record_once_despite_an_abort_and_a_dead_coordinator() {
     const RECORDS: usize = 600;
     let mut t = start().await;

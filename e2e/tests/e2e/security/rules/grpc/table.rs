@@ -51,6 +51,7 @@ pub(super) struct Rule {
 #[derive(Default)]
 pub(super) struct Fixture {
     token: Vec<u8>,
+    publisher: Option<v1::Publisher>,
     transaction: Option<v1::Transaction>,
 }
 
@@ -61,16 +62,20 @@ impl Fixture {
         admin: &str,
         consumer: &str,
     ) -> Result<(Self, Streaming<v1::ConsumeResponse>)> {
-        let topic = v1::CreateTopicRequest { name: "orders".into(), partitions: 1, ..Default::default() };
-        AdminClient::new(broker.clone()).create_topic(with_token(admin, topic)?).await?;
+        for name in ["orders", "rejected"] {
+            let topic = v1::CreateTopicRequest { name: name.into(), partitions: 1, ..Default::default() };
+            AdminClient::new(broker.clone()).create_topic(with_token(admin, topic)?).await?;
+        }
         let init = v1::InitTransactionsRequest { transactional_id: "transfer".into(), timeout_ms: 0 };
         let next =
             TransactionsClient::new(broker.clone()).init_transactions(with_token(admin, init)?).await?;
         let mut messages = MessagesClient::new(broker.clone());
         messages.publish(with_token(admin, publish())?).await?;
+        let init = v1::InitPublisherRequest { topic: "orders".into(), ..Default::default() };
+        let publisher = messages.init_publisher(with_token(admin, init)?).await?.into_inner().publisher;
         let mut stream = messages.consume(with_token(consumer, consume("billing"))?).await?.into_inner();
         let token = stream.message().await?.context("the stream ended")?.token;
-        Ok((Self { token, transaction: next.into_inner().transaction }, stream))
+        Ok((Self { token, publisher, transaction: next.into_inner().transaction }, stream))
     }
 }
 
@@ -108,12 +113,18 @@ fn records(fixture: &Fixture) -> Vec<Rule> {
     let fetch = v1::FetchRequest { partitions, ..Default::default() };
     let at = Some(v1::list_offsets_partition::At::Latest(true));
     let latest = v1::ListOffsetsPartition { topic: "orders".into(), at, ..Default::default() };
+    let list = v1::RecordList { records: publish().records }.encode_to_vec();
+    let start = Some(v1::ConsumeStreamStart { consume: Some(consume("streamers")), ..Default::default() });
+    let record = Some(v1::PartitionOffset { topic: "orders".into(), ..Default::default() });
     vec![
         rule("v1.Messages/Commit", &CONSUMER, Succeeds, &v1::CommitRequest { token: fixture.token.clone() }),
         rule("v1.Messages/InitPublisher", &["write:topic:orders"], Succeeds, &v1::InitPublisherRequest { topic: "orders".into(), ..Default::default() }),
         rule("v1.Messages/CommitProgress", &CONSUMER, Succeeds, &v1::CommitProgressRequest { token: fixture.token.clone(), pending: Vec::new() }),
         rule("v1.Messages/Publish", &["write:topic:orders"], Succeeds, &publish()),
         rule("v1.Messages/Consume", &["read:topic:orders", "read:group:readers"], Succeeds, &consume("readers")),
+        rule("v1.Messages/PublishBatch", &["write:topic:orders"], Succeeds, &v1::PublishBatchRequest { topic: "orders".into(), records: list.into(), publisher: fixture.publisher, ..Default::default() }),
+        rule("v1.Messages/ConsumeStream", &["read:topic:orders", "read:group:streamers"], Succeeds, &v1::ConsumeStreamRequest { start, ..Default::default() }),
+        rule("v1.Messages/PublishDeadLetter", &["read:group:billing", "read:topic:orders", "write:topic:rejected"], Succeeds, &v1::PublishDeadLetterRequest { group: "billing".into(), record, dead_letter_topic: "rejected".into(), ..Default::default() }),
         rule("v1.Producer/Produce", &["write:topic:orders"], Succeeds, &v1::ProduceRequest { topic: "orders".into(), records: publish().records, ..Default::default() }),
         rule("v1.Producer/ProduceStream", &["write:topic:orders"], Succeeds, &v1::ProduceFrame { topic: "orders".into(), batches, ..Default::default() }),
         rule("v1.Producer/InitProducer", &["write:topic:orders"], Succeeds, &()),
