@@ -12,12 +12,15 @@ use crate::generated::{self, root};
 
 const FOLDER: &str = "tidemill/v1";
 /// The methods that the page begins with.
-const FOR_APPLICATIONS: [&str; 15] = [
+const FOR_APPLICATIONS: [&str; 18] = [
     "Messages.Publish",
     "Messages.InitPublisher",
     "Messages.Consume",
     "Messages.Commit",
     "Messages.CommitProgress",
+    "Messages.PublishBatch",
+    "Messages.ConsumeStream",
+    "Messages.PublishDeadLetter",
     "Queues.Send",
     "Queues.Receive",
     "Queues.Acknowledge",
