@@ -110,6 +110,9 @@ type QueueConfig struct {
 
 // CreateQueue creates a queue. It treats an existing one as [Client.CreateTopic] does.
 func (c *Client) CreateQueue(ctx context.Context, name string, config QueueConfig) error {
+	if config.Partitions == 1 {
+		config.Partitions = 0 // A queue on existing topics accepts only 0, which means 1 for the others.
+	}
 	request := &pb.CreateQueueRequest{
 		Name: name, Fifo: config.FIFO, Partitions: config.Partitions, Settings: config.Settings,
 		IfNotExists: true, IfExists: ifExistsRule(config.KeepExisting),

@@ -156,9 +156,13 @@ func (config ConsumeConfig) reads(topic string) bool {
 	if config.Pattern == "" {
 		return slices.Contains(config.Topics, topic)
 	}
-	// The broker validates the pattern, and knows some syntax that Go does not.
-	pattern, err := regexp.Compile("^(?:" + config.Pattern + ")$")
-	return err == nil && pattern.MatchString(topic)
+	pattern, err := config.compilePattern()
+	return err == nil && pattern.MatchString(topic) // checkDeadLetterTopic logs the error.
+}
+
+// compilePattern can fail for a valid pattern, because the broker knows some syntax that Go does not.
+func (config ConsumeConfig) compilePattern() (*regexp.Regexp, error) {
+	return regexp.Compile("^(?:" + config.Pattern + ")$")
 }
 
 func (config ConsumeConfig) withDefaults() ConsumeConfig {

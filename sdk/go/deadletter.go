@@ -17,6 +17,9 @@ func (c *consumer) checkDeadLetterTopic(ctx context.Context) error {
 	if c.config.DeadLetterTopic == "" {
 		return nil
 	}
+	if _, err := c.config.compilePattern(); err != nil {
+		c.log.Warn("cannot check that the pattern excludes the dead-letter topic", "topic", c.config.DeadLetterTopic, "error", err)
+	}
 	request := &pb.InitPublisherRequest{Topic: c.config.DeadLetterTopic}
 	for {
 		_, err := retry(ctx, c.client, c.streams.what, c.client.messages.InitPublisher, request)

@@ -288,3 +288,17 @@ func TestAcceptingARecordAllocatesAlmostNothing(t *testing.T) {
 	// The average is rounded down.
 	expectEqual(t, "allocations", testing.AllocsPerRun(10_000, func() { client.PublishAsync(ctx, "t", record) }), 0)
 }
+
+func TestAQueueWithOnePartitionNamesNone(t *testing.T) {
+	sent := make(chan uint32, 1)
+	client, _ := script{pb.Queues_CreateQueue_FullMethodName: func(stream grpc.ServerStream) error {
+		var request pb.CreateQueueRequest
+		err := stream.RecvMsg(&request)
+		sent <- request.Partitions
+		return errors.Join(err, stream.SendMsg(&pb.Queue{}))
+	}}.connect(t, Config{})
+	for given, want := range map[uint32]uint32{0: 0, 1: 0, 2: 2} {
+		expectEqual(t, "the error", client.CreateQueue(t.Context(), "q", QueueConfig{Partitions: given}), nil)
+		expectEqual(t, "the partitions", next(t, sent), want)
+	}
+}

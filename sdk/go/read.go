@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -210,6 +211,10 @@ func (r *reader) readFromOlderBroker(ctx context.Context) error {
 	stream, err := r.client.messages.Consume(ctx, r.request())
 	if err != nil {
 		return err
+	}
+	if r.config.Start.at.GetLatest() {
+		// Consume does not report where it starts, and a later stream must not skip what arrives until then.
+		r.config.Start = Since(time.Now())
 	}
 	unwanted := func(partition uint32) bool { return r.config.Partition != nil && partition != *r.config.Partition }
 	for {

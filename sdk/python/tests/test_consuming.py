@@ -177,6 +177,11 @@ class ConsumingTest(FakeTest):
         stream.end()
         self.assertEqual(self.consumer.exception(TIMEOUT).code, "INVALID_BATCH")
 
+    def test_a_replaced_instance_stops(self):
+        self.start(instance="pod-0").fail("FAILED_PRECONDITION", "FENCED_MEMBER")
+        self.assertEqual(self.consumer.exception(TIMEOUT).code, "FENCED_MEMBER")
+        self.assertEqual(self.client.counters().reconnects, 0)
+
     def test_a_failed_last_commit_is_a_warning(self):
         stream = self.start()
         stream.send(assigned=assigned(1), deliveries=[delivery(1, 0, b"a")])

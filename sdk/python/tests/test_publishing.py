@@ -113,6 +113,17 @@ class PublishingTest(FakeTest):
         write(call, 1)
         self.assertEqual((futures[0].exception(TIMEOUT).outcome_unknown, futures[1].result(TIMEOUT).offset), (True, 1))
 
+    def test_a_request_behind_another_is_retried_once_after_its_timeout(self):
+        futures = self.large(2)
+        self.init()
+        first, second = self.in_flight(2)
+        with mock.patch("tidemill._lane.time", monotonic=lambda: time.monotonic() + 3601):
+            second.fail("UNAVAILABLE")
+            write(first, 0)
+            self.assertEqual(sent(call := self.broker.next("PublishBatch")), ([b"1"], 1, False))
+            write(call, 1)
+            self.assertEqual([future.result(TIMEOUT).offset for future in futures], [0, 1])
+
     def test_an_invalid_request_is_halved(self):
         futures, call = self.together(b"a", b"bad", b"c")
         for keys in ([b"a", b"bad", b"c"], [b"a"], [b"bad", b"c"], [b"bad"]):

@@ -200,7 +200,9 @@ export class Client {
   ): Promise<void> {
     return this.run(signal, async (stop) => {
       integer("partitions", partitions, 1, 100_000);
-      const request = CreateQueueRequest.create({ name, partitions, settings, fifo, ...ifExists(keepExisting) });
+      const request = CreateQueueRequest.create({ name, settings, fifo, ...ifExists(keepExisting) });
+      // A queue on existing topics accepts only 0, which means 1 for the others.
+      if (partitions > 1) request.partitions = partitions;
       await this.connection.retry(QueuesService.createQueue, request, this.limits(stop));
     });
   }

@@ -28,7 +28,10 @@ export interface GroupOptions extends NoticeOptions {
   start?: "earliest" | "latest" | Date;
   /** The member's name in the group's description. Default: `instance`, or else `HOST-PID`. */
   name?: string;
-  /** A stable name, such as a StatefulSet pod's. The member then keeps its partitions through a restart. */
+  /**
+   * A stable name, such as a StatefulSet pod's. The member then keeps its partitions through a restart. It rejects with
+   * `FENCED_MEMBER` when another member takes the instance over.
+   */
   instance?: string;
   /** Waits for a topic that does not exist, and logs that, instead of failing with `UNKNOWN_TOPIC`. Default: false. */
   waitForCreation?: boolean;

@@ -38,6 +38,7 @@ export class ConsumerContext {
     this.settings = toConsumerSettings(options, handler.list !== undefined);
     this.policy = new FailurePolicy(connection, options, this.settings);
     for (const topic of this.request.topics) this.policy.checkTopic(topic);
+    this.policy.checkPattern(this.request.pattern);
     this.notices = new Notices(connection, options);
     this.scheduler = new Scheduler(this.settings.concurrency);
     this.streams = new Reopener(connection, options, this.stopping);

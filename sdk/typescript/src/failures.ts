@@ -32,6 +32,20 @@ export class FailurePolicy {
       throw invalid(`invalid deadLetterTopic ${topic}: use a topic that the consumer does not read`);
   }
 
+  /** The same for a pattern. The broker knows some syntax that JavaScript does not, so check the topics too. */
+  checkPattern(pattern: string): void {
+    const topic = this.settings.deadLetterTopic;
+    if (topic === undefined || !pattern) return;
+    let whole: RegExp;
+    try {
+      whole = new RegExp(`^(?:${pattern})$`, "u");
+    } catch (error) {
+      this.connection.warn(`cannot check that the pattern excludes the dead-letter topic ${topic}: ${describe(error)}`);
+      return;
+    }
+    if (whole.test(topic)) this.checkTopic(topic);
+  }
+
   /** Notes the failure for a list whose records are then passed singly. */
   listFailed(error: unknown, first: PartitionOffset, count: number): void {
     this.connection.counters.handlerFailures++;

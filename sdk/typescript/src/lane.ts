@@ -30,8 +30,8 @@ interface Follower<Item, Result> {
   batch: Entry<Item, Result>[];
   request: WriteRequest<Item, Result>;
   attempt: Promise<Attempt<Result>>;
-  /** It is not repeated if its turn comes after this time. */
-  expires: number;
+  /** The end of its delivery timeout. It is repeated once even after that. */
+  deadline: number;
 }
 
 /** Writes the records of one topic, named partition or queue in order, by the rules of sdk/contract/protocol.md. */
@@ -112,7 +112,7 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
       if (follower) {
         this.batch = follower.batch;
         this.scheduleFollowers();
-        await this.conclude(follower.request, this.deadline(), follower);
+        await this.conclude(follower.request, follower.deadline, follower);
       } else {
         // The callers that the last response woke up can add their next records first.
         await nextTurn();
@@ -171,7 +171,7 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
   ): Promise<void> {
     const { entries } = request;
     let error = sent && this.apply(request, await sent.attempt);
-    if (!sent || (error?.retryable && performance.now() < sent.expires)) error = await this.repeat(request, deadline);
+    if (!sent || error?.retryable) error = await this.repeat(request, deadline);
 
     if (error && REFUSAL_CODES.has(error.code) && entries.length > 1 && !entries.some((entry) => entry.inDoubt)) {
       // Split the request, so that an invalid record does not fail its neighbours.
@@ -252,8 +252,8 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
     }
     const publisher = { ...previous, sequence: previous.sequence + 1, partitions: this.partitions };
     const request = (this.newest = new WriteRequest<Item, Result>(this.target, entries, publisher));
-    const expires = this.deadline();
-    this.followers.push({ batch, request, expires, attempt: this.send(request, true, expires) });
+    const deadline = this.deadline();
+    this.followers.push({ batch, request, deadline, attempt: this.send(request, true, deadline) });
   }
 
   /**

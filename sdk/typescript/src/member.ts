@@ -92,7 +92,7 @@ export class Member {
   private assign(assigned: PartitionAssignment): void {
     const { context } = this;
     try {
-      // A pattern can match the dead-letter topic.
+      // A pattern that could not be checked at the start can match the dead-letter topic.
       context.policy.checkTopic(assigned.topic);
     } catch (error) {
       if (!context.failure) context.fail(error);

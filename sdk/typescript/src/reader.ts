@@ -186,6 +186,8 @@ class Reader {
     if (this.options.untilEnd)
       throw new TidemillError("UNSUPPORTED", "untilEnd needs brokers of version 0.5.0 or later");
     const feed = new Feed(this.connection, { ...this.request, offsets: this.positions(offsets) }, notices, stop);
+    // Consume does not report where it starts, and a later stream must not skip what arrives until then.
+    if (this.request.startAt?.latest) this.request.startAt = toStartAt(new Date());
     const forget = onAbort(stop, () => feed.close());
     try {
       for (let response; (response = await feed.next());) {

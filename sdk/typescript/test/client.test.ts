@@ -90,6 +90,12 @@ test("a client of a real cluster", { timeout: 600_000 }, async (t) => {
     assert.deepEqual(seen, ["retry 1", "retry 2", "reject 1", "last 1"]);
   });
 
+  await t.test("creates a queue on an existing topic", async () => {
+    await assert.doesNotReject(client.createQueue("on-input", { settings: { "queue.topics": "in" } }));
+    const options = { partitions: 2, settings: { "queue.topics": "in" } };
+    await assert.rejects(client.createQueue("with-partitions", options), { code: "INVALID_ARGUMENT" });
+  });
+
   await t.test("writes its records before it closes, and none afterwards", async () => {
     const [{ offset }] = await Promise.all([client.publish("in", "d"), client.close()]);
     assert.equal(offset, 3n);

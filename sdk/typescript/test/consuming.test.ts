@@ -166,15 +166,29 @@ test("a dead letter that waits occupies no handler, and its record is not proces
 });
 
 test("a missing dead-letter topic fails the start, and so does one that a pattern matches", LIMITED, async (t) => {
-  const { client, sessions } = await openSessions(t, {
+  const { client, sessions, warnings } = await openSessions(t, {
     initPublisher: ({ request }, respond) =>
       request.topic === "t" ? respond(null, {}) : respond(refusal(status.NOT_FOUND, "UNKNOWN_TOPIC")),
   });
-  const consume = (deadLetterTopic: string) => client.consume({ pattern: "t.*" }, { group, deadLetterTopic }, label);
-  await assert.rejects(consume("dead"), { code: "UNKNOWN_TOPIC" });
-  const refused = assert.rejects(consume("t"), { code: "INVALID_ARGUMENT", message: /deadLetterTopic t/ });
+  const consume = (pattern: string, deadLetterTopic: string) =>
+    client.consume({ pattern }, { group, deadLetterTopic }, label);
+  const invalid = { code: "INVALID_ARGUMENT", message: /deadLetterTopic t/ };
+  await assert.rejects(consume("t.*", "dead"), { code: "UNKNOWN_TOPIC" });
+  await assert.rejects(consume("t.*", "t"), invalid);
+  assert.equal(sessions.items.length, 0);
+  // JavaScript cannot parse this pattern.
+  const refused = assert.rejects(consume("(?i)T.*", "t"), invalid);
   (await sessions.at(0)).send({ assigned: assigned(0) });
   await refused;
+  assert.match(warnings[0] ?? "", /cannot check that the pattern/);
+});
+
+test("a consumer stops when its instance is replaced", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const refused = assert.rejects(client.consume("t", { group, instance: "pod-0" }, label), { code: "FENCED_MEMBER" });
+  (await sessions.at(0)).end(refusal(status.FAILED_PRECONDITION, "FENCED_MEMBER"));
+  await refused;
+  assert.equal(client.counters().reconnects, 0);
 });
 
 test("a paused partition returns its records to the broker", LIMITED, async (t) => {

@@ -101,13 +101,14 @@ test("at most once, each record is committed first, and a refused one is not han
 test("a reader drops other partitions and resumes, but cannot find the end", LIMITED, async (t) => {
   const { client, streams } = await openOld(t);
   await assert.rejects(client.read("t", { untilEnd: true }).next(), { code: "UNSUPPORTED", message: /0\.5\.0/ });
-  const records = client.read("t", { partition: 1 });
+  const records = client.read("t", { partition: 1, start: "latest" });
   const [first, second] = [records.next(), records.next()];
   const stream = await streams.at(0);
   stream.write(response("", [0, 3n], [1, 7n]));
   assert.equal((await first).value?.offset, 7n);
   stream.emit("error", refusal(status.UNAVAILABLE, "NOT_READY", "", 0n));
-  const { offsets }: ConsumeRequest = (await streams.at(1)).request;
+  const { offsets, startAt }: ConsumeRequest = (await streams.at(1)).request;
+  assert.deepEqual([stream.request.startAt?.latest, typeof startAt?.timestampMs], [true, "bigint"]);
   assert.deepEqual(
     offsets.map(({ offset }) => offset),
     [4n, 8n],

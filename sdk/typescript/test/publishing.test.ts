@@ -108,6 +108,18 @@ test("after a failure, each request is repeated in its turn with its own Publish
   assert.deepEqual([calls.items[3]?.summary, outcomes, warnings.length], ["A0", ["A unknown", "B", "C"], 1]);
 });
 
+test("a request behind another is repeated once after its delivery timeout", LIMITED, async (t) => {
+  const { outcomes, publish, call } = await openLane(t);
+  const done = publish("AB");
+  (await call("B1+")).fail(NOT_READY);
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => now() + 3_600_000);
+  (await call("A0")).succeed();
+  (await call("B1")).fail(NOT_READY);
+  await done;
+  assert.deepEqual(outcomes, ["A", "B not_written"]);
+});
+
 test("the requests after a refused one get new Publishers, and lose their doubt", LIMITED, async (t) => {
   const { outcomes, publish, call } = await openLane(t);
   const invalid = refusal(status.INVALID_ARGUMENT, "INVALID_ARGUMENT");

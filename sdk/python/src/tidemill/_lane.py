@@ -175,8 +175,8 @@ class Lane:
             if not _is_refused(flight, result):
                 if worst is None or not worst.retryable:
                     return worst
-                is_due = flight.after_previous and time.monotonic() < flight.deadline
-                if not is_due and not await backoff.pause(worst, deadline=flight.deadline):
+                # An attempt with `after_previous` has probably failed only because its predecessor did.
+                if not flight.after_previous and not await backoff.pause(worst, deadline=flight.deadline):
                     return worst
             self._send(flight)
 

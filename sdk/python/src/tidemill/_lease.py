@@ -50,10 +50,10 @@ class Lease:
         await asyncio.wait([running])
         self._handler = None
         failure = asyncio.CancelledError("the handler was cancelled") if running.cancelled() else running.exception()
+        self._connection.tally.add("handled" if failure is None else "handler_failures")
         if self.message.cancelled.is_set():
             return False
         self._failure = failure
-        self._connection.tally.add("handled" if failure is None else "handler_failures")
         return failure is None
 
     async def acknowledge(self) -> bool:

@@ -130,7 +130,8 @@ public final class ConsumeOptions {
 
   /**
    * Makes this a static member with a stable name, such as a StatefulSet pod's. Its partitions then
-   * wait for it while it restarts, for the group's session timeout.
+   * wait for it while it restarts, for the group's session timeout. It fails with FENCED_MEMBER
+   * when another member takes the instance over.
    */
   public ConsumeOptions instance(String instance) {
     request.setInstance(Checks.notEmpty("instance", instance));

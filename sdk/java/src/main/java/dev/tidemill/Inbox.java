@@ -56,6 +56,11 @@ final class Inbox
     }
   }
 
+  /** Returns the error that has ended the stream, or null. */
+  TidemillException error() {
+    return error;
+  }
+
   /** Throws the stream's error, if it has one and no stop was requested. */
   void throwIfBroken() {
     if (error != null && !signal.stopped()) {

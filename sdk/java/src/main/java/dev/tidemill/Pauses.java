@@ -9,7 +9,6 @@ import java.util.concurrent.CopyOnWriteArrayList;
 
 /** The partitions that the application has paused, for all of a client's consumers. */
 final class Pauses {
-  private static final int LAST_PARTITION = 99_999;
   private static final Rule NONE = new Rule(false, Set.of());
 
   private final Map<Key, Rule> rules = new ConcurrentHashMap<>();
@@ -39,7 +38,7 @@ final class Pauses {
   void set(String group, String topic, int[] partitions, boolean pause) {
     var key = new Key(Checks.notEmpty("group", group), Checks.notEmpty("topic", topic));
     for (int partition : partitions) {
-      Checks.range("partition", partition, 0, LAST_PARTITION);
+      Checks.range("partition", partition, 0, Integer.MAX_VALUE);
     }
     rules.compute(
         key,

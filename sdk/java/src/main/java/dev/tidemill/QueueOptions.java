@@ -28,7 +28,9 @@ public final class QueueOptions {
 
   /** Sets the number of partitions of a new queue. The default is 1. */
   public QueueOptions partitions(int partitions) {
-    request.setPartitions((int) Checks.range("partitions", partitions, 1, 100_000));
+    Checks.range("partitions", partitions, 1, 100_000);
+    // A queue on existing topics accepts only 0, which means 1 for the others.
+    request.setPartitions(partitions == 1 ? 0 : partitions);
     return this;
   }
 

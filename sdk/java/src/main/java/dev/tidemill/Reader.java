@@ -13,6 +13,7 @@ final class Reader {
   private final ConsumeRequest request;
   private final Calls calls;
   private final Reopening reopening;
+  private Inbox latest;
 
   /** Processes a response, and returns whether its stream can continue. */
   interface Processor {
@@ -43,6 +44,7 @@ final class Reader {
   /** Reads one stream until the processor leaves it, a stop is requested, or it throws. */
   void read(Processor processor) {
     try (Inbox inbox = Inbox.open(stubs.channel(), request, signal)) {
+      latest = inbox;
       for (var response = inbox.next(); response != null; response = inbox.next()) {
         calls.notices.report(response);
         if (!processor.process(inbox, response)) {
@@ -52,6 +54,13 @@ final class Reader {
         reopening.reset();
       }
     }
+  }
+
+  /** Returns the last stream's error if another member has taken its instance over, or null. */
+  TidemillException replacement() {
+    TidemillException error = latest == null ? null : latest.error();
+    boolean fenced = error != null && error.code().equals("FENCED_MEMBER");
+    return fenced && !request.getInstance().isEmpty() ? error : null;
   }
 
   /**

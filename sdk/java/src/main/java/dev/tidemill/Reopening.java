@@ -29,16 +29,16 @@ final class Reopening {
   /** Waits before the next stream. The error that ended the last one may be null. */
   void pause(Signal signal, TidemillException error) {
     if (!signal.stopped()) {
-      signal.await(streamDelayMs(error), signal::stopped);
+      signal.await(delayMs(error), signal::stopped);
+      countReconnect(signal, error);
     }
   }
 
-  /** Returns the delay before the next stream, and counts a reconnect if there was an error. */
-  long streamDelayMs(TidemillException error) {
-    if (error != null && !error.renewal()) {
+  /** Counts the stream that is opened after the wait for this error, which may be null. */
+  void countReconnect(Signal signal, TidemillException error) {
+    if (error != null && !error.renewal() && !signal.stopped()) {
       tally.reconnects.increment();
     }
-    return delayMs(error);
   }
 
   /** Returns the delay before the next request. The error of the last one may be null. */

@@ -20,7 +20,6 @@ import tidemill.v1.PartitionUpdate;
 final class Scan {
   private final Stubs stubs;
   private final Signal signal = new Signal();
-  private final ConsumeRequest request;
   private final String topic;
   private final Integer only;
   private final boolean untilEnd;
@@ -29,6 +28,7 @@ final class Scan {
   // For each partition: where the next stream starts, and where it ends.
   private final Map<Integer, Long> positions = new HashMap<>();
   private final Map<Integer, Long> ends = new HashMap<>();
+  private ConsumeRequest request;
   // Only the reading thread changes it, with the signal's monitor.
   private Stream stream;
 
@@ -96,7 +96,8 @@ final class Scan {
     } else if (!reopening.allowedAfter(error)) {
       throw error;
     } else {
-      signal.awaitInterruptibly(Deadline.in(reopening.streamDelayMs(error)), signal::stopped);
+      signal.awaitInterruptibly(Deadline.in(reopening.delayMs(error)), signal::stopped);
+      reopening.countReconnect(signal, error);
       if (!signal.stopped()) {
         open();
       }
@@ -226,6 +227,11 @@ final class Scan {
         from.setStartAt(StartAt.newBuilder().setLatest(true));
       }
       feed = Feed.consume(stubs, signal, from.build());
+      if (request.getStartAt().getLatest()) {
+        // Consume does not report where it starts, and a later stream must not skip new records.
+        var now = StartAt.newBuilder().setTimestampMs(System.currentTimeMillis());
+        request = request.toBuilder().setStartAt(now).build();
+      }
     }
 
     @Override

@@ -75,10 +75,14 @@ final class Transformer implements Runnable {
   }
 
   private void recover(TidemillException error) {
-    boolean fatal = !reopening.allowedAfter(error) && !RESTARTABLE.contains(error.code());
+    // A new stream would take the instance back, and the two would replace each other for ever.
+    TidemillException replaced = reader.replacement();
+    boolean curable = reopening.allowedAfter(error) || RESTARTABLE.contains(error.code());
+    boolean fatal = replaced != null || !curable;
+    boolean fenced = error.code().equals("PRODUCER_FENCED");
     // Initialising again would take the id back from a newer instance, so the transaction is
     // aborted.
-    if (open && !error.code().equals("PRODUCER_FENCED")) {
+    if (open && !fenced) {
       var request = AbortTransactionRequest.newBuilder().setTransaction(transaction).build();
       try {
         advance(() -> stubs.transactions().abortTransaction(request));
@@ -94,7 +98,7 @@ final class Transformer implements Runnable {
       }
     }
     if (fatal) {
-      throw error;
+      throw replaced == null || fenced ? error : replaced;
     }
     reopening.pause(signal, error);
   }

@@ -131,7 +131,8 @@ final class Worker implements Runnable {
       keepLeases(Signal.FOREVER_MS, () -> current.error != null);
     } else if (reopening.allowedAfter(current.error)) {
       described = !reopening.awaitsCreation(current.error);
-      keepLeases(reopening.streamDelayMs(current.error), signal::stopped);
+      keepLeases(reopening.delayMs(current.error), signal::stopped);
+      reopening.countReconnect(signal, current.error);
     } else {
       fail(current.error);
     }
@@ -202,7 +203,6 @@ final class Worker implements Runnable {
         }
       }
       if (succeeded) {
-        tally.handled.increment();
         acknowledger.add(current);
       } else {
         guarded(
@@ -227,6 +227,7 @@ final class Worker implements Runnable {
   private Throwable call(Job job) {
     try {
       handler.handle(job);
+      tally.handled.increment();
       return null;
     } catch (Exception | Error thrown) {
       tally.handlerFailures.increment();

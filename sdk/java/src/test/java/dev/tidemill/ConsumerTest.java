@@ -11,7 +11,10 @@ import static tidemill.v1.PartitionAction.PARTITION_ACTION_PAUSE;
 import static tidemill.v1.PartitionAction.PARTITION_ACTION_RELEASE;
 import static tidemill.v1.PartitionAction.PARTITION_ACTION_RESUME;
 
+import com.google.protobuf.Any;
+import com.google.rpc.ErrorInfo;
 import io.grpc.Status;
+import io.grpc.protobuf.StatusProto;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -267,5 +270,18 @@ class ConsumerTest {
     assertNull(calls.poll());
     commit.reply(CommitResponse.getDefaultInstance());
     expectCalls("a");
+  }
+
+  @Test
+  void aTransformationStopsWhenItsInstanceIsReplaced() throws Exception {
+    Subscription helper = client.transform(options.instance("pod-0"), "id", record -> List.of());
+    var info = ErrorInfo.newBuilder().setDomain("tidemill").setReason("FENCED_MEMBER");
+    var status =
+        com.google.rpc.Status.newBuilder()
+            .setCode(Status.Code.FAILED_PRECONDITION.value())
+            .addDetails(Any.pack(info.build()));
+    broker.consumes.take().responses().onError(StatusProto.toStatusException(status.build()));
+    assertEquals("FENCED_MEMBER", assertThrows(TidemillException.class, helper::await).code());
+    assertEquals(0, client.counters().reconnects());
   }
 }

@@ -26,7 +26,9 @@ import tidemill.v1.ConsumedRecord;
 import tidemill.v1.DescribeQueueRequest;
 import tidemill.v1.InitPublisherRequest;
 import tidemill.v1.InitPublisherResponse;
+import tidemill.v1.InitTransactionsRequest;
 import tidemill.v1.MessagesGrpc;
+import tidemill.v1.NextTransaction;
 import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishDeadLetterRequest;
@@ -39,6 +41,7 @@ import tidemill.v1.ReceiveResponse;
 import tidemill.v1.ReceiveStreamRequest;
 import tidemill.v1.ReleaseRequest;
 import tidemill.v1.SettleResponse;
+import tidemill.v1.TransactionsGrpc;
 
 /** A server on loopback that hands each request to the test, and a client of it. */
 final class FakeBroker implements AutoCloseable {
@@ -100,6 +103,7 @@ final class FakeBroker implements AutoCloseable {
               .directExecutor()
               .addService(new Messages())
               .addService(new Queues())
+              .addService(new Transactions())
               .build()
               .start();
     } catch (IOException failure) {
@@ -186,6 +190,13 @@ final class FakeBroker implements AutoCloseable {
       // On a slow machine this can come at any time, so it does not wait for the test.
       progress.add(r);
       new Call<>(r, to).reply(CommitResponse.getDefaultInstance());
+    }
+  }
+
+  private static final class Transactions extends TransactionsGrpc.TransactionsImplBase {
+    @Override
+    public void initTransactions(InitTransactionsRequest r, StreamObserver<NextTransaction> to) {
+      new Call<>(r, to).reply(NextTransaction.getDefaultInstance());
     }
   }
 

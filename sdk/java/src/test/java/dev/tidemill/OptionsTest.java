@@ -42,6 +42,12 @@ class OptionsTest {
   }
 
   @Test
+  void aQueueWithOnePartitionNamesNone() {
+    assertEquals(0, QueueOptions.queue("q").partitions(1).request.getPartitions());
+    assertEquals(2, QueueOptions.queue("q").partitions(2).request.getPartitions());
+  }
+
+  @Test
   void contradictionsAreRefusedAtTheCall() {
     Handler<Received> none = record -> {};
     assertInvalid("batchSize", () -> client.consume(options().batchSize(1), none));

@@ -86,6 +86,19 @@ class RecordReaderTest {
   }
 
   @Test
+  void onAnOlderBrokerOnlyTheFirstStreamStartsAtTheEnd() throws Exception {
+    var records = client.read(ReadOptions.topic("t").startAtLatest()).iterator();
+    var first = CompletableFuture.supplyAsync(records::next);
+    var stream = broker.fallBack();
+    assertTrue(stream.request().getStartAt().getLatest());
+    stream.fail(Status.UNAVAILABLE);
+    stream = broker.fallBack();
+    assertTrue(stream.request().getStartAt().getTimestampMs() > 0);
+    stream.responses().onNext(FakeBroker.response(0, 4, "new"));
+    assertEquals("new", first.get().text());
+  }
+
+  @Test
   void untilEndNamesTheReleaseThatItNeeds() throws Exception {
     var records = client.read(ReadOptions.topic("t").untilEnd()).iterator();
     broker.streams.take().fail(Status.UNIMPLEMENTED);
