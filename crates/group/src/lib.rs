@@ -24,6 +24,7 @@ mod error;
 pub mod log;
 mod model;
 mod ops;
+mod report;
 mod requests;
 mod settle;
 mod shared_map;
@@ -36,7 +37,9 @@ pub use model::{
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use ops::{Enrolment, NO_TOPICS, NotCopied, Poll, PollAction, StreamId};
+pub use report::{HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };
+pub use tidemill_types::HandlerFailures;
 pub use topics::{MAX_PARTITIONS, TopicEntry, TopicPattern, Topics, scoped_pattern, unscoped_pattern};

@@ -26,6 +26,14 @@ public final class QueueOptions {
     return this;
   }
 
+  /** Sets the number of partitions of a new queue. The default is 1. */
+  public QueueOptions partitions(int partitions) {
+    Checks.range("partitions", partitions, 1, 100_000);
+    // A queue on existing topics accepts only 0, which means 1 for the others.
+    request.setPartitions(partitions == 1 ? 0 : partitions);
+    return this;
+  }
+
   /** Adds settings such as {@code queue.lease.ms}. */
   public QueueOptions settings(Map<String, String> settings) {
     request.putAllSettings(settings);
