@@ -68,15 +68,23 @@ class Partition(Connection):
     """A connection to the leader of partition 0 of a topic."""
 
     def __init__(self, cluster, topic, offset=0):
-        def leader():
+        self.topic, self.prefix = topic, len(one_partition(topic))
+
+        def connects():
             metadata = cluster.admin.list_topics(topic, timeout=WAIT)
             partition = metadata.topics[topic].partitions.get(0)
-            return partition and metadata.brokers.get(partition.leader)
+            leader = partition and metadata.brokers.get(partition.leader)
+            if not leader:
+                return False
+            Connection.__init__(self, f"{leader.host}:{leader.port}")
+            is_open = self.fetch(offset)[0] == 0
+            if not is_open:
+                # A rebalance can move the partition at any time.
+                self.input.close()
+                self.socket.close()
+            return is_open
 
-        wait_until("a leader", leader)
-        super().__init__(f"{leader().host}:{leader().port}")
-        self.topic, self.prefix = topic, len(one_partition(topic))
-        wait_until("the partition to open", lambda: self.fetch(offset)[0] == 0)
+        wait_until("the partition to open", connects)
 
     def send_produce(self, records, acks=-1, correlation=1, timeout_ms=60_000):
         body = struct.pack(">hhi", -1, acks, timeout_ms) + one_partition(self.topic) + struct.pack(">i", len(records))
