@@ -244,3 +244,20 @@ async fn a_ledger_of_a_bookie_in_limbo_or_lost_is_rolled_by_its_owner() {
         assert_eq!(log.counters().own_recoveries, 0);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_ledger_of_a_draining_bookie_is_closed_by_its_owner() {
+    let c = Cluster::with(|c| c.idle_close = 10 * DAY);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let full = make_due(&c, &b, &log).await;
+    rolled(&log, Some(full)).await;
+    let view = c.quorum.view(c.partition);
+    let member = view.ledgers.last().unwrap().last_fragment().unwrap().ensemble[0];
+    c.bookie_loses(member, BookieState::Draining);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    b.tick(&log, Duration::from_secs(2));
+    until(&log, "the close", || log.describe().open_ledger.is_none()).await;
+    assert_eq!(produce(&log, "third").await, Offset(2));
+    assert_eq!((c.dump(&log).await.len(), log.counters().own_recoveries), (3, 0));
+}

@@ -19,6 +19,8 @@ const MAX_REST: Duration = Duration::from_mins(10);
 const PLACEMENT_ROLL_AGE: Duration = Duration::from_mins(1);
 /// Each partition checks its placement once in this many seconds, at its own time, so that a new node does not roll all at once.
 const PLACEMENT_CHECK_SECONDS: u64 = 30;
+/// An empty ledger that should roll, as when its bookie is drained, is closed once it is this old. The next write opens another.
+const UNWANTED_CLOSE: Duration = Duration::from_secs(2);
 /// How long a release waits for the writer to replace hung bookies, if the next owner could not fence the ledger without them.
 const RELEASE_BESIDE_HUNG_BOOKIES: Duration = Duration::from_secs(45);
 
@@ -55,10 +57,12 @@ impl Appender {
                     || is_misplaced
                     || o.writer.length() >= roll_bytes
                     || now.saturating_sub(o.opened) >= roll_age);
-            let idle = now.saturating_sub(o.last_append) >= config.idle_close
+            let is_unwanted = o.roll_requested && o.data_entries == 0;
+            let idle_close = config.idle_close.min(if is_unwanted { UNWANTED_CLOSE } else { Duration::MAX });
+            let idle = now.saturating_sub(o.last_append) >= idle_close
                 && self.tail.in_flight() == 0
                 && state.queued.is_empty();
-            next = next.min(o.last_append.saturating_add(config.idle_close));
+            next = next.min(o.last_append.saturating_add(idle_close));
             if o.data_entries > 0 {
                 next = next.min(o.opened.saturating_add(roll_age)).min(self.next_placement_check(o));
             }
