@@ -108,7 +108,7 @@ type QueueConfig struct {
 	KeepExisting bool
 }
 
-// CreateQueue creates a queue. It treats an existing one as [Client.CreateTopic] does.
+// CreateQueue creates a queue. It treats an existing one as [Client.CreateTopic] does, but does not compare its partitions.
 func (c *Client) CreateQueue(ctx context.Context, name string, config QueueConfig) error {
 	if config.Partitions == 1 {
 		config.Partitions = 0 // A queue on existing topics accepts only 0, which means 1 for the others.

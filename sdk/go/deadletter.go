@@ -54,10 +54,10 @@ func (c *consumer) publishDeadLetter(record ConsumedRecord, failed *failedRecord
 		failed.failures++
 		return stepRetry, err
 	}
-	c.warn("the record is given up as a dead letter", record, "to", request.DeadLetterTopic, "attempts", failed.attempts, "error", failed.givenUp)
 	if response.GetGone() {
 		c.warnOfGoneRecord(record, record.Offset)
 	} else {
+		c.warn("wrote the record to the dead-letter topic", record, "to", request.DeadLetterTopic, "attempts", failed.attempts, "error", failed.givenUp)
 		c.client.counters.deadLetters.Add(1)
 	}
 	*failed = failedRecord{}

@@ -120,7 +120,7 @@ def a_child_leaves_pending_records_and_sockets_to_its_parent():
         try:
             client.close(timeout=0)
         except tidemill.Error as error:
-            assert "1 records were not written" in error.message, error
+            assert "records not written: 1," in error.message, error
         # The connection ends although the child still runs.
         with connection:
             while connection.recv(1000):

@@ -36,7 +36,7 @@ class ClosingTest(unittest.TestCase):
             withdrawn = lanes.pop()[1]
             withdrawn.cancel()
             await asyncio.wait([withdrawn])
-            with self.assertRaisesRegex(tidemill.Error, "97 records were not written, and the outcome of 0 is"):
+            with self.assertRaisesRegex(tidemill.Error, "not written: 97, .* unknown outcome: 0"):
                 await client.close()
             errors = [future.exception() for futures, _ in lanes for future in futures]
             errors += [(await task).exception() for _, task in lanes]

@@ -269,8 +269,15 @@ class ConsumingTest(FakeTest):
             (consume, {"max_attempts": 3}, "max_attempts needs a dead_letter_topic"),
             (consume, {"dead_letter_topic": "d", "at_most_once": True}, "at_most_once cannot have"),
             (consume, {"dead_letter_topic": "t2"}, "one of the consumer's topics"),
+            (consume, {"dead_letter_topic": ""}, "invalid dead_letter_topic ''"),
             (batches, {"batch_size": 1.5}, "invalid batch_size 1.5"),
             (batches, {"batch_wait": float("nan")}, "invalid batch_wait nan"),
         ]:
             self.assertRaisesRegex(ValueError, text, method, re.compile("t."), group="g", handler=print, **options)
         self.assertRaisesRegex(ValueError, "invalid partition -1", self.client.pause, "g", "t", -1)
+        with self.assertRaisesRegex(TypeError, r"transform\(\) has no option 'concurrency'"):
+            self.client.transform("t", group="g", transactional_id="x", handler=print, concurrency=2)
+
+    def test_help_describes_own_and_inherited_options(self) -> None:
+        for name in tidemill.BatchOptions.__annotations__:
+            self.assertRegex(tidemill.BatchOptions.__doc__, rf"\n{name}: .*\n    \w")

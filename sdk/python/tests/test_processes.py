@@ -26,7 +26,7 @@ class ProcessTest(unittest.TestCase):
 
     def test_a_child_leaves_pending_records_and_sockets_to_its_parent(self):
         _, errors = run(PROGRAMS, "a_child_leaves_pending_records_and_sockets_to_its_parent")
-        self.assertRegex(errors, r"\Agiving up on 1 records for pending: .*\n\Z")
+        self.assertRegex(errors, r"\Agiving up on 1 record for pending: .*\n\Z")
 
     def test_handlers_can_fork(self):
         self.passes("handlers_fork")

@@ -171,7 +171,7 @@ class PublishingTest(FakeTest):
         futures = self.large(5)
         self.init()
         self.in_flight(4)
-        self.assertRaisesRegex(tidemill.Error, "1 records were not written.* of 4 is", self.client.close, timeout=0)
+        self.assertRaisesRegex(tidemill.Error, "not written: 1, .* unknown outcome: 4", self.client.close, timeout=0)
         self.assertEqual([future.exception().outcome_unknown for future in futures], [True] * 4 + [False])
 
     def test_asyncio_futures_can_be_cancelled_beside_others(self):

@@ -193,7 +193,10 @@ export class Client {
     });
   }
 
-  /** Creates a queue. It treats an existing one as {@link createTopic} does, but `fifo` must always match. */
+  /**
+   * Creates a queue. It treats an existing one as {@link createTopic} does, but `fifo` must always match, and
+   * `partitions` is not compared.
+   */
   createQueue(
     name: string,
     { partitions = 1, settings, fifo, keepExisting, signal }: QueueOptions = {},

@@ -37,7 +37,8 @@ async function checkDeadLetterTopic({ connection, settings, streams, stopping }:
       return;
     } catch (thrown) {
       const error = TidemillError.from(thrown);
-      if (!isAborted(stopping) && !streams.awaits(error)) throw error;
+      if (!isAborted(stopping) && !streams.awaits(error))
+        throw new TidemillError(error.code, `cannot use the deadLetterTopic ${topic}: ${error.message}`, error);
       await streams.wait(error);
     }
   }

@@ -102,9 +102,12 @@ export class FailurePolicy {
       connection.warn(`retrying: cannot write ${source} to the dead-letter topic ${topic}: ${describe(error)}`);
       return TidemillError.from(error);
     }
-    connection.warn(`${source} is given up as a dead letter for topic ${topic}: ${request.error}`);
-    if (gone) connection.warn(`no dead letter was written, because retention or compaction has removed ${source}`);
-    else connection.counters.deadLetters++;
+    if (gone) {
+      connection.warn(`no dead letter was written, because retention or compaction has removed ${source}`);
+    } else {
+      connection.warn(`wrote ${source} to the dead-letter topic ${topic}: ${request.error}`);
+      connection.counters.deadLetters++;
+    }
     return undefined;
   }
 }

@@ -26,6 +26,7 @@ from ._options import (
     ReadOptions,
     SendOptions,
     WorkOptions,
+    check_names,
 )
 from ._outbox import Admission
 from ._pool import Pool
@@ -51,7 +52,10 @@ def connect(server: str | None = None, **options: Unpack[ConnectOptions]) -> "Cl
 
 
 class Client:
-    """A blocking client, which threads can share. In a forked child, it opens a connection of its own."""
+    """A blocking client, which threads can share. In a forked child, it opens a connection of its own.
+
+    The class in a method's signature describes its `options`, as in `help(tidemill.BatchOptions)`.
+    """
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
         self._cores = Cores(ThreadReporter, server, **options)
@@ -98,7 +102,7 @@ class Client:
         `topics` is a name, several names, or a compiled pattern that whole names must match. The handler runs in this
         thread, or with a `concurrency` above 1 in that many others. If it raises, it gets the same record again while
         other partitions continue, unless `on_error` or a `dead_letter_topic` decides otherwise. Raises Error if no
-        retry can help, or if the last commit fails.
+        retry can help, or if the last commit fails. See `help(tidemill.HandlerOptions)` for the options.
         """
         self._consume(topics, group, handler, dict(options), lists=False)
 
@@ -108,7 +112,8 @@ class Client:
         """Like `consume`, but `handler` gets a list of up to `batch_size` consecutive records of one partition.
 
         If it raises, it gets each of those records again in a list of its own, so that only a bad one is retried or
-        becomes a dead letter. It should therefore store a list atomically or idempotently.
+        becomes a dead letter. It should therefore store a list atomically or idempotently. See
+        `help(tidemill.BatchOptions)` for the options.
         """
         self._consume(topics, group, handler, dict(options), lists=True)
 
@@ -127,8 +132,10 @@ class Client:
         """Return a generator of a topic's records, without a group. Each partition's records are in order.
 
         It continues after failures without repeating a record. It ends with `until_end`, `stop` or `close`, and closing
-        the generator cancels its stream. It raises Error if no retry can help.
+        the generator cancels its stream. It raises Error if no retry can help. See `help(tidemill.ReadOptions)` for
+        the options.
         """
+        check_names("read", options, ReadOptions)
         self._cores.refuse_closed()
         core, stop = self._cores.get(), self._cores.stop
         return _read(core.runtime, Reader(core.connection, stop, topic, **options), stop)
@@ -147,6 +154,7 @@ class Client:
         The handler can run more than once for a record, so it should have no other effects. Each process needs its own
         stable `transactional_id`. Raises Error with the code PRODUCER_FENCED when a newer process takes that id.
         """
+        check_names("transform", options, ConsumeOptions)
         core = self._cores.get()
         thread = CallingThread(core.runtime)
         consumer = Consumer(core.connection, thread, topics, group, **options)
@@ -162,6 +170,7 @@ class Client:
         or a growing delay if there is none; see also Retry and Reject. Leases are extended meanwhile, and a long
         handler should watch `message.cancelled`. Raises Error if no retry can help.
         """
+        check_names("work", options, WorkOptions)
         core = self._cores.get()
         pool = Pool(core.runtime)
         worker = Worker(core.connection, queue, partial(pool.call, _blocking(handler)), concurrency, **options)
@@ -190,7 +199,11 @@ class Client:
         settings: Mapping[str, str] | None = None,
         keep_existing: bool = False,
     ) -> None:
-        """Like `create_topic`, with settings such as "queue.lease.ms". An existing queue must agree on `fifo`."""
+        """Create a queue unless it exists. An existing one never changes, and `partitions` applies only to a new one.
+
+        Raises Error if it has other values for `settings`, such as "queue.lease.ms", unless `keep_existing` is set.
+        It must always agree on `fifo`.
+        """
         core = self._cores.get()
         core.runtime.submit(core.create_queue(name, fifo, partitions, settings, keep_existing)).result()
 
@@ -207,7 +220,7 @@ class Client:
         """Start no further handler for these partitions, or for the whole topic, until `resume`.
 
         It applies to this client's present and future consumers in the group. It does not wait, so a handler can call
-        it. The records stay on the broker, and the partitions stay with their member.
+        it. The records stay on the broker, and the partitions stay with their member. A partition need not exist yet.
         """
         self._cores.pauses(group).set(topic, partitions, True)
 

@@ -33,8 +33,16 @@ class Caller(Protocol):
         """Call a handler for each argument. The iterator runs in the handler's thread."""
 
 
+def _warn(error: Exception, text: str, *arguments: object) -> None:
+    """Log a handler's failure. A rejection is deliberate, so it needs no traceback."""
+    if isinstance(error, Reject):
+        log.warning(text + ": %s", *arguments, describe(error))
+    else:
+        log.warning(text, *arguments, exc_info=error)
+
+
 def _log_failure(error: Exception, record: Record) -> None:
-    log.warning("the handler failed on %s/%d@%d", record.topic, record.partition, record.offset, exc_info=error)
+    _warn(error, "the handler failed on %s/%d@%d", record.topic, record.partition, record.offset)
 
 
 def log_gap(gap: Gap) -> None:
@@ -132,7 +140,7 @@ class Consumer:
         """Count and log the failure of a list of several records."""
         self.tally.add("handler_failures")
         text = "the handler failed on %d records from %s/%d@%d, and gets each of them again in a list of its own"
-        log.warning(text, count, first.topic, first.partition, first.offset, exc_info=error)
+        _warn(error, text, count, first.topic, first.partition, first.offset)
 
     async def call_once(
         self, handler: Handler, records: list[Record], on_failure: Callable[[Exception], None] = lambda _: None

@@ -9,7 +9,7 @@ from typing import Any
 
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from ._errors import Closed, Error
-from ._options import MAX_PARTITION, check_range
+from ._options import MAX_PARTITIONS, check_range
 from ._outbox import Outbox
 from ._results import Reporter
 from ._retry import log, retry
@@ -128,7 +128,7 @@ class Core:
         self, name: str, fifo: bool, partitions: int, settings: Mapping[str, str] | None, keep: bool
     ) -> None:
         """Create a queue unless it exists."""
-        check_range("partitions", partitions, 1, MAX_PARTITION)
+        check_range("partitions", partitions, 1, MAX_PARTITIONS)
         request = CreateQueueRequest(name=name, fifo=fifo, settings=settings, **_if_exists(keep))
         # A queue on existing topics refuses any number of partitions, and 0 means 1 for the others.
         request.partitions = partitions if partitions > 1 else 0
@@ -165,7 +165,7 @@ class Core:
             if reached is None or not (handlers or not_written or unknown):
                 return None
             text = f"the client did not close within {reached:g} seconds: "
-            text += f"{not_written} records were not written, and the outcome of {unknown} is unknown"
+            text += f"records not written: {not_written}, records with an unknown outcome: {unknown}"
             error = Error("DEADLINE_EXCEEDED", text + ("; its handlers were cancelled" if handlers else ""))
             error.outcome_unknown = unknown > 0
             return error

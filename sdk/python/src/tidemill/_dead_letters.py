@@ -20,6 +20,7 @@ async def check_topic(connection: Connection, topic: str, reopening: Reopening, 
             return reopening.reset()
         except Error as error:
             if not reopening.can_cure(error):
+                error.message = f"cannot use the dead_letter_topic {topic!r}: {error.message}"
                 raise
             await reopening.wait(error, stop)
 
@@ -46,10 +47,11 @@ async def publish_letter(
             on_failure(error)
             if await stop.wait(max(backoff.next(), error.retry_after)):
                 return False
-    log.warning("giving up on %s after %d attempts, for the topic %s: %s", place, letter.attempts, topic, letter.error)
     if is_gone:
         log.warning("%s has no dead letter, because retention or compaction has removed the record", place)
     else:
+        text = "wrote %s to the dead-letter topic %s after attempt %d: %s"
+        log.warning(text, place, topic, letter.attempts, letter.error)
         connection.tally.add("dead_letters")
     return True
 

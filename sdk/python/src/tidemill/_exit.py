@@ -43,4 +43,5 @@ def flush() -> None:
     pending = [outbox for reference in references if (outbox := reference()) and outbox.unconfirmed()]
     concurrent.futures.wait([runtime.submit(outbox.flush()) for outbox in pending], FLUSH_TIME)
     if count := sum(outbox.unconfirmed() for outbox in pending):
-        log.warning("the program exits without closing its client, and %d records were not confirmed", count)
+        records = "1 record was" if count == 1 else f"{count} records were"
+        log.warning("the program exits without closing its client, and %s not confirmed", records)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from ._options import MAX_CONCURRENCY, check_range
+from ._options import MAX_CONCURRENCY, BatchOptions, HandlerOptions, check_names, check_range
 
 MAX_BATCH_SIZE = 100_000
 MAX_BATCH_WAIT = 60
@@ -25,6 +25,7 @@ class Handling:
 def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
     """Remove the fields of Handling from a consumer's keyword arguments, and validate them."""
     given = {name: value for name in Handling.__annotations__ if (value := options.pop(name, None)) is not None}
+    check_names("consume_batches" if lists else "consume", options, BatchOptions if lists else HandlerOptions)
     handling = Handling(**({"batch_size": 500} | given if lists else given))
     check_range("concurrency", handling.concurrency, 1, MAX_CONCURRENCY)
     check_range("max_attempts", handling.max_attempts, 1, (1 << 32) - 1)
@@ -34,7 +35,7 @@ def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
             raise ValueError(f"invalid batch_wait {handling.batch_wait!r}: it must be 0 to {MAX_BATCH_WAIT} seconds")
     elif names := sorted(given.keys() & {"batch_size", "batch_wait"}):
         raise ValueError(f"{names[0]} needs a handler of lists: call consume_batches")
-    if not isinstance(handling.dead_letter_topic, str):
+    if not isinstance(handling.dead_letter_topic, str) or given.get("dead_letter_topic") == "":
         raise ValueError(f"invalid dead_letter_topic {handling.dead_letter_topic!r}: it must be the name of a topic")
     if "max_attempts" in given and not handling.dead_letter_topic:
         raise ValueError("max_attempts needs a dead_letter_topic: without one, a record is retried until it succeeds")

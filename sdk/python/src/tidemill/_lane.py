@@ -224,7 +224,7 @@ class Lane:
 
 def warn_of_failure(name: str, count: int, error: Error) -> None:
     """Log records that have failed, because the application may ignore their futures."""
-    log.warning("giving up on %d records for %s: %s", count, name, error)
+    log.warning("giving up on %d %s for %s: %s", count, "record" if count == 1 else "records", name, error)
 
 
 def closed_error(cause: Error | None) -> Error:

@@ -1,10 +1,16 @@
 """The optional keyword arguments that the blocking and the asyncio client share. Durations are in seconds."""
 
+import ast
+import inspect
 import os
 import socket
-from collections.abc import Awaitable, Callable
+import sys
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from datetime import datetime
+from itertools import pairwise
 from os import PathLike
+from textwrap import indent
 from typing import Literal, TypedDict
 
 from ._errors import clip
@@ -13,6 +19,7 @@ from ._stop import Stop
 
 MAX_CONCURRENCY = 10_000
 MAX_PARTITION = (1 << 31) - 1
+MAX_PARTITIONS = 100_000
 MAX_NAME_BYTES = 128
 
 
@@ -46,6 +53,7 @@ class _WriteOptions(TypedDict, total=False):
     key: Bytes | None
     """Records with the same key keep their order. A FIFO queue requires a key."""
     headers: Headers
+    """A mapping, or a sequence of pairs to repeat a name."""
     traceparent: str | None
     """The W3C trace context, which is stored as a header."""
 
@@ -142,6 +150,31 @@ class WorkOptions(TypedDict, total=False):
     """Wait for a queue that does not exist, instead of failing."""
     stop: Stop
     """Ends this worker when it is set."""
+
+
+def _document_options() -> None:
+    """Add the options' docstrings to those of their classes, because only editors read them and `help` does not."""
+    entries: dict[str, list[str]] = {}
+    for node in ast.parse(inspect.getsource(sys.modules[__name__])).body:
+        if isinstance(node, ast.ClassDef):
+            entries[node.name] = [
+                f"{ast.unparse(field)}\n{indent(inspect.cleandoc(ast.literal_eval(text.value)), '    ')}"
+                for field, text in pairwise(node.body)
+                if isinstance(field, ast.AnnAssign) and isinstance(text, ast.Expr)
+            ] + entries.get(ast.unparse(node.bases[0]), [])
+            globals()[node.name].__doc__ = "\n\n".join([ast.get_docstring(node) or "", *entries[node.name]])
+
+
+# A frozen application has no source.
+with suppress(OSError, TypeError):
+    _document_options()
+
+
+def check_names(method: str, options: Iterable[str], known: type) -> None:
+    """Raise TypeError for a keyword argument that is not an option of this method."""
+    for name in options:
+        if name not in known.__annotations__:
+            raise TypeError(f"{method}() has no option {name!r}: see help(tidemill.{known.__name__})")
 
 
 def check_range(name: str, value: int, low: int, high: int) -> None:

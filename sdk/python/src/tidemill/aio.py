@@ -26,6 +26,7 @@ from ._options import (
     ReadOptions,
     SendOptions,
     WorkOptions,
+    check_names,
 )
 from ._outbox import Admission
 from ._reader import Reader
@@ -51,6 +52,8 @@ class Client:
     Cancelling a consumer, `transform` or `work` stops it in order: the running handlers finish first. A second
     cancellation, or the `close_timeout`, cancels them. Cancelling `publish` or `send` does not withdraw a record that
     the client has accepted.
+
+    The class in a method's signature describes its `options`, as in `help(tidemill.BatchOptions)`.
     """
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
@@ -111,6 +114,7 @@ class Client:
 
     def read(self, topic: str, **options: Unpack[ReadOptions]) -> AsyncGenerator[Record, None]:
         """Return an asynchronous generator of a topic's records, without a group."""
+        check_names("read", options, ReadOptions)
         self._cores.refuse_closed()
         stop = self._cores.stop
         return _read(Reader(self._cores.get().connection, stop, topic, **options), stop)
@@ -125,6 +129,7 @@ class Client:
         **options: Unpack[ConsumeOptions],
     ) -> None:
         """Like `consume`, but write what `handler` returns exactly once, in a transaction with the group's offsets."""
+        check_names("transform", options, ConsumeOptions)
         core = self._cores.get()
         consumer = Consumer(core.connection, _InLoop(), topics, group, **options)
         await core.run(Transformer(consumer, self._cores.encoder, transactional_id, handler).run, consumer.stop)
@@ -138,6 +143,7 @@ class Client:
         **options: Unpack[WorkOptions],
     ) -> None:
         """Run `handler` for a queue's messages in up to `concurrency` tasks. A lost lease cancels its task."""
+        check_names("work", options, WorkOptions)
         core = self._cores.get()
         worker = Worker(core.connection, queue, partial(_InLoop().call, handler), concurrency, **options)
         await core.run(worker.run, worker.stop)
@@ -157,7 +163,7 @@ class Client:
         settings: Mapping[str, str] | None = None,
         keep_existing: bool = False,
     ) -> None:
-        """Create a queue unless it exists. An existing one never changes."""
+        """Create a queue unless it exists. An existing one never changes, whatever `partitions` is."""
         await self._cores.get().create_queue(name, fifo, partitions, settings, keep_existing)
 
     @property

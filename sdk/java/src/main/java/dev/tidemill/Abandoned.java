@@ -60,11 +60,10 @@ final class Abandoned {
   /** Returns the error with which closing fails. */
   TidemillException toError(int cancelledSubscriptions) {
     String text =
-        "closing reached its time limit: "
+        "closing reached its time limit: records not written: "
             + notWritten
-            + " records are not written, and the outcome of "
-            + unknown
-            + " is unknown";
+            + ", records with an unknown outcome: "
+            + unknown;
     if (cancelledSubscriptions > 0) {
       text += "; subscriptions that were cancelled: " + cancelledSubscriptions;
     }

@@ -74,7 +74,7 @@ final class Calls {
 
   /** Logs the failure of a list whose records are then passed one by one. */
   static void logFailedList(List<Received> records, Exception failure) {
-    Log.warn(
+    Log.handlerFailed(
         "the handler failed for %d records from %s, so it gets them one at a time"
             .formatted(records.size(), records.get(0)),
         failure);

@@ -218,7 +218,7 @@ public final class ConsumeOptions {
   }
 
   private static Decision logAndRetry(Received record, Exception error, int attempt) {
-    Log.warn("the handler failed in attempt " + attempt + " for " + record, error);
+    Log.handlerFailed("the handler failed in attempt " + attempt + " for " + record, error);
     return Decision.RETRY;
   }
 

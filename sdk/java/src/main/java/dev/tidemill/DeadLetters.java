@@ -11,7 +11,7 @@ final class DeadLetters {
   private final Stubs stubs;
   private final Tally tally;
   private final String group;
-  private final String topic;
+  final String topic;
 
   DeadLetters(Services services, String group, String topic) {
     stubs = services.stubs();
@@ -34,7 +34,7 @@ final class DeadLetters {
     try {
       if (copy(record, retry)) {
         tally.deadLetters.increment();
-        Log.warn(record + " is now a dead letter in " + topic + ": " + retry.error);
+        Log.warn("wrote " + record + " to the dead-letter topic " + topic + ": " + retry.error);
       } else {
         logGone(record.source, record.offset());
       }

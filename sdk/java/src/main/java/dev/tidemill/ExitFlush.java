@@ -47,7 +47,8 @@ final class ExitFlush {
       System.err.println(
           "tidemill: the program is exiting with an open client, and "
               + unconfirmed
-              + " records were not confirmed");
+              + (unconfirmed == 1 ? " record was" : " records were")
+              + " not confirmed");
     }
   }
 

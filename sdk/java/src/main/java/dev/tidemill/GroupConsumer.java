@@ -57,7 +57,7 @@ final class GroupConsumer implements Runnable {
         return;
       } catch (TidemillException error) {
         if (!reopening.allowedAfter(error)) {
-          throw error;
+          throw error.withContext("cannot use the deadLetterTopic " + calls.deadLetters.topic);
         }
         signal.await(reopening.delayMs(error), signal::stopped);
       }

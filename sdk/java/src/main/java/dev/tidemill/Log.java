@@ -16,6 +16,15 @@ final class Log {
     LOGGER.log(Logger.Level.WARNING, message, cause);
   }
 
+  /** Logs a handler's failure. A rejection is deliberate, so it needs no stack trace. */
+  static void handlerFailed(String message, Exception failure) {
+    if (failure instanceof Job.Reject) {
+      warn(message + ": " + Texts.error(failure));
+    } else {
+      warn(message, failure);
+    }
+  }
+
   static void error(String message, Throwable cause) {
     LOGGER.log(Logger.Level.ERROR, message, cause);
   }

@@ -117,6 +117,11 @@ public final class TidemillException extends RuntimeException {
     return unknown == outcomeUnknown ? this : new TidemillException(error, unknown, getCause());
   }
 
+  TidemillException withContext(String context) {
+    var longer = error.toBuilder().setMessage(context + ": " + error.getMessage());
+    return new TidemillException(longer.build(), outcomeUnknown, getCause());
+  }
+
   /** Returns whether the whole request failed with the status INVALID_ARGUMENT. */
   boolean invalidRequest() {
     return hasStatus(Status.Code.INVALID_ARGUMENT);

@@ -69,7 +69,7 @@ class ClosingTest {
       assertEquals("DEADLINE_EXCEEDED", failure.code());
       unknown += failure.outcomeUnknown() ? 1 : 0;
     }
-    String numbers = (5 - unknown) + " records are not written, and the outcome of " + unknown;
+    String numbers = (5 - unknown) + ", records with an unknown outcome: " + unknown;
     assertTrue(error.getMessage().contains(numbers), error.getMessage());
     client.close();
     client.flush();
@@ -144,7 +144,7 @@ class ClosingTest {
         assertFalse(program.waitFor(ExitFlush.FLUSH_MS + 2000, TimeUnit.MILLISECONDS));
         program.toHandle().destroy();
         String log = new String(program.getErrorStream().readAllBytes(), UTF_8);
-        assertTrue(log.contains("records were not confirmed"), log);
+        assertTrue(log.contains("1 record was not confirmed"), log);
       } finally {
         program.destroyForcibly();
       }
