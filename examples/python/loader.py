@@ -7,23 +7,23 @@ import threading
 import tidemill
 
 
-def parse(record: tidemill.Record) -> tuple[int, int, float]:
+def parse(record: tidemill.Record) -> tuple[int, int, int, float]:
     try:
-        return record.partition, record.offset, float(record.value or b"")
+        return record.partition, record.offset, record.timestamp_ms, float(record.value or b"")
     except ValueError:
         raise tidemill.Reject("not a number") from None
 
 
 def load(client: tidemill.Client, topic: str, group: str) -> None:
     db, lock = sqlite3.connect("readings.db", timeout=60, check_same_thread=False), threading.Lock()
-    db.execute("CREATE TABLE IF NOT EXISTS readings (part, position, value, PRIMARY KEY (part, position))")
+    db.execute("CREATE TABLE IF NOT EXISTS readings (part, position, time, value, PRIMARY KEY (part, position, time))")
 
     def store(records: list[tidemill.Record]) -> None:
         rows = [parse(record) for record in records]
         with lock:
             with db:  # One transaction stores the whole list, or none of it.
-                db.executemany("INSERT OR IGNORE INTO readings VALUES (?, ?, ?)", rows)
-            for _, _, value in rows:
+                db.executemany("INSERT OR IGNORE INTO readings VALUES (?, ?, ?, ?)", rows)
+            for *_, value in rows:
                 print("stored", value, flush=True)
 
     client.consume_batches(
