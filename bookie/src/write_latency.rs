@@ -6,9 +6,12 @@ use tokio::time::Instant;
 
 /// Four for each power of two, in microseconds.
 const BUCKETS: usize = 120;
-/// A p99 needs this many writes. At the second number, all counts are halved, so that old writes lose their weight.
+/// A p99 needs this many writes.
 const MIN_SAMPLES: u32 = 100;
-const MAX_SAMPLES: u32 = 4_096;
+/// Writes are forgotten in generations of at least this size and length. With weights that only fade, a burst would set the p99 long
+/// after its end, and no write would count as slow.
+const GENERATION: u32 = 256;
+const GENERATION_TIME: Duration = Duration::from_secs(1);
 /// A write that starts this soon after a copy may still feel it.
 const SETTLE: Duration = Duration::from_millis(100);
 /// A writer is expected to continue for this long after its last write.
@@ -27,9 +30,12 @@ pub(crate) struct Observed {
 /// The writes of one bookie.
 #[derive(Debug)]
 pub(crate) struct WriteLatency {
-    /// A histogram of the writes that no copy has disturbed.
+    /// Histograms of the writes that no copy has disturbed: this generation and the one before it.
     calm: [u32; BUCKETS],
+    earlier: [u32; BUCKETS],
+    /// The size of this generation, and the time of its first write.
     samples: u32,
+    since: Option<Instant>,
     last_write: Option<Instant>,
     /// The copies that are being written, and when the last one ended.
     copies: u32,
@@ -42,7 +48,9 @@ impl WriteLatency {
     pub(crate) fn new() -> Self {
         Self {
             calm: [0; BUCKETS],
+            earlier: [0; BUCKETS],
             samples: 0,
+            since: None,
             last_write: None,
             copies: 0,
             last_copy: None,
@@ -58,9 +66,9 @@ impl WriteLatency {
         if self.copies == 0 && self.last_copy.is_none_or(|at| at + SETTLE <= began) {
             self.calm[bucket(took)] += 1;
             self.samples += 1;
-            if self.samples >= MAX_SAMPLES {
-                self.calm = self.calm.map(|count| count / 2);
-                self.samples = self.calm.iter().sum();
+            let since = *self.since.get_or_insert(now);
+            if self.samples >= GENERATION && since + GENERATION_TIME <= now {
+                (self.earlier, self.calm, self.samples, self.since) = (self.calm, [0; BUCKETS], 0, None);
             }
         } else if let Some(limit) = self.slow_above {
             let count = if took > limit { &mut self.observed.slow } else { &mut self.observed.fast };
@@ -74,12 +82,12 @@ impl WriteLatency {
 
     /// The p99 without copies, rounded up by at most a quarter. `None` after too few writes.
     pub(crate) fn usual_p99(&self) -> Option<Duration> {
-        let mut above = 0;
-        let index = self.calm.iter().rposition(|count| {
-            above += count;
-            above > self.samples / 100
+        let (samples, mut above) = (self.samples + self.earlier.iter().sum::<u32>(), 0);
+        let index = self.calm.iter().zip(&self.earlier).rposition(|(count, earlier)| {
+            above += count + earlier;
+            above > samples / 100
         })?;
-        (self.samples >= MIN_SAMPLES).then(|| Duration::from_micros((5 + index as u64 % 4) << (index / 4)))
+        (samples >= MIN_SAMPLES).then(|| Duration::from_micros((5 + index as u64 % 4) << (index / 4)))
     }
 
     pub(crate) fn copy_begins(&mut self) {
@@ -130,5 +138,17 @@ mod tests {
         assert_eq!(latency.usual_p99(), Some(usual));
         assert_eq!([1, 6].map(|s| latency.has_writers(start + Duration::from_secs(s))), [true, false]);
         assert_eq!([Duration::ZERO, Duration::MAX].map(bucket), [0, BUCKETS - 1]);
+    }
+
+    #[test]
+    fn a_burst_is_forgotten_after_two_generations() {
+        let (mut latency, mut now, ms) = (WriteLatency::new(), Instant::now(), Duration::from_millis);
+        for (writes, took) in [(10_000, 200), (2 * GENERATION, 2)] {
+            for _ in 0..writes {
+                now += ms(5);
+                latency.record(now - ms(took), now);
+            }
+        }
+        assert!(latency.usual_p99().unwrap() < ms(3));
     }
 }

@@ -151,8 +151,10 @@ impl Turns {
         drop(copying);
 
         let (now, beside) = (Instant::now(), self.latency.lock().take_observed());
+        let (took, usual_p99) = (now.saturating_duration_since(began), self.latency.lock().usual_p99());
         let mut state = self.state.lock();
-        let pause = state.pace.has_written(bytes, now.saturating_duration_since(began), beside);
+        let pause = state.pace.has_written(bytes, took, beside);
+        tracing::debug!(bytes, ?took, ?pause, ?usual_p99, beside.fast, beside.slow, "copied a piece");
         (state.not_before, state.written) = (state.not_before.max(now + pause), Some(now));
         if !is_move && let Some(rate) = state.meter.record(bytes, ready, now) {
             self.copy_rate.store(rate, Ordering::Relaxed);
