@@ -228,7 +228,7 @@ impl Lifecycle {
                 }
             }
         }
-        self.close_servers(front).await;
+        self.close_servers(&broker, front).await;
     }
 
     /// Owns partitions until the end of the session; reports a drain immediately.
@@ -245,9 +245,11 @@ impl Lifecycle {
         owning.await
     }
 
-    async fn close_servers(&self, front: &impl Frontend) {
-        self.tokens.stopping.cancel();
+    async fn close_servers(&self, broker: &Broker, front: &impl Frontend) {
+        // First, so that the consumers open their next streams on other brokers.
         self.tokens.close_server.cancel();
+        broker.messages().end_streams().await;
+        self.tokens.stopping.cancel();
         if tokio::time::timeout(CLOSE_TIMEOUT, front.closed()).await.is_err() {
             tracing::info!("closing connections that are still open");
         }

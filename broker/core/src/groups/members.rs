@@ -28,9 +28,10 @@ pub(super) fn prepare_join(ctx: &RequestContext, mut join: Join) -> Result<Join,
         join.member = uuid::Uuid::new_v4().to_string().into();
     }
     let client: String = join.client.chars().take(MAX_CLIENT_CHARS).collect();
-    join.client = match ctx.remote {
+    join.client = match ctx.remote.filter(|_| !ctx.forwarded).map(|remote| remote.to_string()) {
         None => client,
-        Some(remote) if client.is_empty() => remote.to_string(),
+        Some(remote) if client.is_empty() => remote,
+        Some(remote) if client.ends_with(&remote) => client,
         Some(remote) => format!("{client} {remote}"),
     };
     Ok(join)

@@ -19,6 +19,7 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
@@ -50,6 +51,9 @@ pub struct Messages {
     atomic: AtomicProducers,
     checksums: Checksums,
     gates: Gates,
+    /// The tasks of [`Self::consume_stream`], and the signal for them to hand their partitions over.
+    streams: TaskTracker,
+    streams_stopping: CancellationToken,
 }
 
 impl Messages {
@@ -70,6 +74,8 @@ impl Messages {
             atomic: AtomicProducers::default(),
             checksums: Checksums::default(),
             gates: Gates::default(),
+            streams: TaskTracker::new(),
+            streams_stopping: node.stopping().child_token(),
             node,
             metadata,
             router,

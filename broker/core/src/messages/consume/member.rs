@@ -17,7 +17,7 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     messages::{Messages, forward},
-    routing::BACKOFF,
+    routing::{BACKOFF, RetryPolicy},
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -184,7 +184,9 @@ impl Member {
         };
         // The stream may have ended because the caller's access has.
         let ctx = self.ctx.elevated().with_deadline(Deadline::within(LEAVE_TIMEOUT));
-        if let Err(error) = forward::leave(&self.messages, &ctx, leave).await {
+        let attempt = |_: bool| forward::leave(&self.messages, &ctx, leave.clone());
+        let left = RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.messages.node.stopping(), attempt).await;
+        if let Err(error) = left {
             tracing::debug!(group = %self.join.group, member = %self.join.member, %error, "cannot leave the group");
         }
     }

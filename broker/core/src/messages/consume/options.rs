@@ -168,8 +168,8 @@ fn join(
         incarnation: r.instance.is_none().into(),
         attempt: 0,
         instance: r.instance.clone(),
-        // Joining appends the caller's address.
-        client: if ctx.remote.is_some() { format!("{name} from") } else { name },
+        // A coordinator on another broker does not see the caller's address.
+        client: ctx.remote.map_or_else(|| name.clone(), |remote| format!("{name} from {remote}")),
         subscription: selection.subscription(),
         session_ms: r.instance.is_none().then_some(SESSION_MS),
         rebalance_ms: Some(REBALANCE_MS),

@@ -115,9 +115,8 @@ fn letter(
             return Ok(letter);
         }
     }
-    let why =
-        format!("the dead letter takes {size} bytes, and its max.message.bytes is {}", target.max_batch);
-    let allowed =
-        format!("a topic whose max.message.bytes is {} more than that of the record's", headers::MOVE_BYTES);
+    let (name, limit) = (quoted(&target.name), target.max_batch);
+    let why = format!("the dead letter takes {size} bytes, and topic {name} allows {limit}");
+    let allowed = format!("a max.message.bytes of at least {size} for that topic");
     Err(RequestError::field(ErrorCode::MessageTooLarge, "dead_letter_topic", &why, &allowed))
 }

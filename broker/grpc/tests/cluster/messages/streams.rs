@@ -53,7 +53,8 @@ async fn a_failing_partition_holds_a_quarter_of_the_window_and_the_others_contin
     let group = group_when(b, |g| row(g, FAILING).failures.is_some() && row(g, FAILING).committed == 1).await;
     let v1::GroupOffset { failures, paused, .. } = row(&group, FAILING);
     assert_eq!((failures.map(|f| (f.count, f.last_error)), paused), (Some((5, "no database".into())), false));
-    assert!(group.members[0].client.starts_with("loader from "), "{group:?}");
+    let address = group.members[0].client.strip_prefix("loader from ").unwrap();
+    assert!(address.parse::<std::net::SocketAddr>().is_ok(), "{group:?}");
     s.report(vec![acting(Pause, processed(id, 1))]);
     group_when(b, |g| row(g, FAILING).paused).await;
 
@@ -223,5 +224,25 @@ async fn only_batches_with_a_listed_compression_are_delivered_as_they_are_stored
         assert_eq!((s.seen.deliveries[0].batches.len(), s.seen.deliveries[0].records.len()), lengths);
         assert_eq!(offsets(&s.process(3, None).await), [first, first + 1, first + 2]);
     }
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopping_broker_commits_a_release_and_leaves_the_group_through_the_new_coordinator() {
+    let mut t = Three::start().await;
+    publish(&t.brokers[0], numbered(0..500)).await;
+    let stopping = t.take_coordinator().await;
+    let mut s = Session::open(&stopping, streamed(in_group())).await;
+    s.until(|s| s.records().len() == 500).await;
+    let client = async {
+        s.until(|s| s.seen.revoked.len() == 6).await;
+        let ends: BTreeMap<_, _> = s.seen.deliveries.iter().map(|d| (d.assignment, d.next_offset)).collect();
+        s.report(ends.into_iter().map(|(id, end)| acting(Release, processed(id, end))).collect());
+        assert_eq!(code(&s.end().await.unwrap_err()), ErrorCode::NotReady);
+    };
+    tokio::join!(stopping.stop(), client);
+    let group = group_when(&t.brokers[0], |_| true).await;
+    assert_eq!((group.members.len(), group.offsets.iter().map(|o| o.committed).sum()), (0, 500));
+    stopping.kill().await;
     t.stop().await;
 }

@@ -31,8 +31,10 @@ use crate::{
 
 /// How long the last commit is retried after the client has closed its side. That outlasts a failover of the coordinator.
 const CLOSE_COMMIT: Duration = Duration::from_secs(10);
-/// The same for a stream that ends with an error. A broker that stops closes its connections after two seconds.
-const ERROR_COMMIT: Duration = Duration::from_millis(700);
+/// The same for a stream that ends with an error. The coordinator may just have moved, if this broker stops.
+const ERROR_COMMIT: Duration = Duration::from_millis(1_500);
+/// How long a broker that stops waits for its streams. It covers the client's releases, the last commit and leaving the group.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Requests = BoxStream<'static, Result<ConsumeProgress, RequestError>>;
 type Responses = BoxStream<'static, Result<Delivered, RequestError>>;
@@ -62,12 +64,21 @@ impl Messages {
             let (asking, demands) = mpsc::channel(1);
             let (started, has_started) = oneshot::channel();
             let connection = Connection { requests, demands };
-            let task = tokio::spawn(run(self.clone(), ctx.clone(), options, connection, started));
+            let task = self.streams.spawn(run(self.clone(), ctx.clone(), options, connection, started));
             // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
             let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
             let first = futures::stream::iter([Ok(Delivered::default())]);
             Ok(first.chain(demand::responses(asking, task)).boxed())
         })
+    }
+
+    /// Lets the streams commit and leave their groups. Call it before the node stops, which fails every request to another broker.
+    pub(crate) async fn end_streams(&self) {
+        self.streams_stopping.cancel();
+        self.streams.close();
+        if tokio::time::timeout(STOP_TIMEOUT, self.streams.wait()).await.is_err() {
+            tracing::info!(streams = self.streams.len(), "some consumers have not left their groups in time");
+        }
     }
 }
 

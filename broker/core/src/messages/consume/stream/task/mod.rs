@@ -50,8 +50,8 @@ use crate::{
     },
 };
 
-/// How long a broker that stops waits for the client to release its partitions. It closes its connections after two seconds.
-const STOP_WAIT: Duration = Duration::from_millis(600);
+/// How long a broker that stops waits for the client to release its partitions.
+const STOP_WAIT: Duration = Duration::from_secs(2);
 
 enum Event {
     /// The generation of the membership, and the starts that were found for it.
@@ -155,7 +155,7 @@ impl StreamTask {
     ) -> Result<(), RequestError> {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut stopping = Box::pin(self.messages.node.stopping().clone().cancelled_owned());
+        let mut stopping = Box::pin(self.messages.streams_stopping.clone().cancelled_owned());
         let mut renewed = Box::pin(self.ctx.connection_renewed().cancelled_owned());
         loop {
             let wake_at = self.wake_at();
