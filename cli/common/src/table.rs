@@ -1,6 +1,9 @@
 //! Output in the form that `-o` asks for.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    borrow::Cow,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
@@ -59,7 +62,17 @@ pub fn object(form: Output, name: &str, text: &str, value: &Value) -> Result<(),
 
 /// A document for programs, with a line end.
 pub fn json_text(value: &Value) -> Result<String, CliError> {
-    serde_json::to_string_pretty(value).map(|text| text + "\n").map_err(|e| CliError::internal("output", e))
+    let text = serde_json::to_string_pretty(value).map_err(|e| CliError::internal("output", e))?;
+    let mut safe = String::with_capacity(text.len() + 1);
+    // JSON requires escapes only for the first 32 control characters, but terminals act on others too.
+    for c in text.chars().chain(['\n']) {
+        if c > '~' && matches!(escape(c.encode_utf8(&mut [0; 4])), Cow::Owned(_)) {
+            safe.extend(format!("\\u{:04x}", u32::from(c)).chars());
+        } else {
+            safe.push(c);
+        }
+    }
+    Ok(safe)
 }
 
 fn json(value: &Value) -> Result<(), CliError> {
@@ -114,6 +127,14 @@ pub enum Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn json_has_nothing_that_a_terminal_acts_on() {
+        let value = Value::from("é\x1b\u{9b}\u{202e}");
+        let text = json_text(&value).unwrap();
+        assert_eq!(text, "\"é\\u001b\\u009b\\u202e\"\n");
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), value);
+    }
 
     #[test]
     fn a_cell_stays_on_its_line() {
