@@ -87,10 +87,12 @@ export function backlog(title, name, loaded) {
       values.set(slot, value);
       for (const old of values.keys()) if (old <= slot - SLOTS) values.delete(old);
     },
-    chart() {
+    /** @param {boolean} isStuck A backlog that stays the same is not steady if its application is stuck. */
+    chart(isStuck) {
       const slots = Array.from({ length: SLOTS }, (_, i) => newest - SLOTS + 1 + i);
       const [samples, times] = [slots.map((slot) => [values.get(slot) ?? null]), slots.map((slot) => clock(slot * SLOT_MS))];
-      return chart({ title, names: [direction(samples.slice(-TREND_VALUES).flat())], format: count, samples, times, range: "last 10 minutes" });
+      const trend = direction(samples.slice(-TREND_VALUES).flat());
+      return chart({ title, names: [isStuck && trend === "steady" ? "stuck" : trend], format: count, samples, times, range: "last 10 minutes" });
     },
   };
 }

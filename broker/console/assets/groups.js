@@ -89,7 +89,7 @@ export function group(name) {
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
     groupFailures(g),
-    lag.chart(),
+    lag.chart(g.failing.length > 0),
     section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", numeric("No progress for"), "Consumer", ""],
       g.rows.map(row(g.owner))),
       pager(state, g.total, page.refresh)),

@@ -41,9 +41,11 @@ export function groupFailures({ failing, failingTotal, members }) {
 }
 
 /** `work` is null if the queue's coordinator runs an older version. */
+export const stuckPartitions = (work) => work?.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS) ?? [];
+
 export function queueProgress(work) {
   if (!work) return null;
-  const partitions = work.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS);
+  const partitions = stuckPartitions(work);
   const workers = work.workers.map((w) => [userText(w.name), ...failureCells(w.failures)]);
   if (work.failures) workers.unshift([h("span", { class: "muted" }, "All workers"), ...failureCells(work.failures)]);
   return partitions.length + workers.length > 0 && section("Progress",

@@ -8,7 +8,7 @@ import { bindingsOf, stopped, warning } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 import { policyLink } from "./policies.js";
-import { queueProgress, trendOrStuck } from "./progress.js";
+import { queueProgress, stuckPartitions, trendOrStuck } from "./progress.js";
 import { changeSetting } from "./settings.js";
 
 /** The state that `tidemill queue list` shows. @param {{state: string}} queue */
@@ -97,7 +97,7 @@ export function queue(name) {
     ])),
     queueProgress(q.work),
     !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
-    depth.chart(),
+    depth.chart(stuckPartitions(q.work).length > 0),
   ]);
   return [summary, bindingsOf(name), workers(name), messages(name)];
 }

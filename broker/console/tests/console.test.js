@@ -582,6 +582,7 @@ test("a job that keeps failing is shown with its error as text, and the cluster 
   await click("link", "poisoned");
   await rowWith("poisoned/0").filter({ has: page.getByRole("cell", { name: "10", exact: true }) }).getByText(HOSTILE).waitFor();
   assert.equal(await page.locator("main td img").count(), 0);
+  assert.equal(await page.locator("main").getByText("steady").count(), 0);
   await screenshot("stuck-queue");
   cli(["queue", "delete", "poisoned", "--yes"]);
 });
