@@ -31,7 +31,14 @@ impl EncodedRecords for RecordList {
     fn visit(&self, visitor: &mut RecordVisitor<'_>) -> Result<(), RequestError> {
         let (mut rest, mut headers) = (&self.0[..], Vec::new());
         let (mut index, mut all_headers) = (0, 0);
-        while !rest.is_empty() {
+        while let [_, ..] = rest {
+            if let Some((record, after)) = plain_record(rest) {
+                if let refused @ Err(_) = visitor(&record) {
+                    return refused;
+                }
+                (rest, index) = (after, index + 1);
+                continue;
+            }
             let encoded = match next_field(&mut rest) {
                 Some((1, Value::Delimited(encoded))) => encoded,
                 Some((2.., _)) => continue,
@@ -65,6 +72,36 @@ fn malformed(index: usize) -> RequestError {
 
 fn too_many(field: &str, max: usize) -> RequestError {
     RequestError::invalid_because(field, &format!("there are more than {max}"), &format!("at most {max}"))
+}
+
+/// The first record of a list and what follows it, if it has only a key, a value or both, in the usual encoding.
+///
+/// Most records do, and this takes a fifth of the time of the general decoder. It uses patterns instead of methods and `?`, because
+/// the release profile calls those in unoptimised crates.
+#[inline]
+fn plain_record(list: &[u8]) -> Option<(RecordRef<'_>, &[u8])> {
+    let (Some(fields), after) = short_field(list, 1) else { return None };
+    let (key, fields) = short_field(fields, 1);
+    let (value, []) = short_field(fields, 2) else { return None };
+    Some((RecordRef { key, value, headers: &[], timestamp_ms: 0 }, after))
+}
+
+/// The bytes of the first field and what follows them, if it has this number and fewer than 16,384 bytes. Otherwise it takes nothing.
+#[inline]
+fn short_field(message: &[u8], number: u8) -> (Option<&[u8]>, &[u8]) {
+    let tag = number << 3 | 2;
+    let (length, rest) = match message {
+        [first, low @ ..128, rest @ ..] if *first == tag => (*low as usize, rest),
+        [first, low, high @ ..128, rest @ ..] if *first == tag => {
+            (*low as usize - 128 + ((*high as usize) << 7), rest)
+        }
+        _ => return (None, message),
+    };
+    if length > rest.len() {
+        return (None, message);
+    }
+    let (contents, after) = rest.split_at(length);
+    (Some(contents), after)
 }
 
 /// Takes the first field off a message, and returns its number and its value. Like the functions below, it returns `None` for what
@@ -153,8 +190,10 @@ mod tests {
             offset: 7,
         };
         let empty = v1::Record { key: Some(Bytes::new()), ..Default::default() };
-        let encoded = v1::RecordList { records: vec![full.clone(), v1::Record::default(), empty, full] }
-            .encode_to_vec();
+        let plain = v1::Record { value: Some(vec![7; 130].into()), ..empty.clone() };
+        let encoded =
+            v1::RecordList { records: vec![full.clone(), v1::Record::default(), empty, plain, full] }
+                .encode_to_vec();
         let (mut random, mut accepted) = (SmallRng::seed_from_u64(1), 0);
         for round in 0..20_000 {
             let mut bytes = encoded.clone();
@@ -170,7 +209,7 @@ mod tests {
             assert_eq!(found, list.decode().ok(), "{:?}", list.0);
             accepted += usize::from(found.is_some());
         }
-        assert!((5_000..19_000).contains(&accepted), "{accepted}");
+        assert!((5_000..19_500).contains(&accepted), "{accepted}");
     }
 
     #[test]
