@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Generator
 from functools import partial
 from itertools import islice
 
@@ -168,6 +168,7 @@ class _Dispatcher:
         try:
             await self._caller.each(self._handler, calls)
         except Exception as error:
+            calls.close()
             if count == 1:
                 return await self._recover(assignment, rows[0], error)
             assignment.note_failure(describe(error))
@@ -190,18 +191,25 @@ class _Dispatcher:
         assignment.filling = self._loop.call_later(wait, end_wait)
         return 0
 
-    def _records(self, assignment: Assignment, rows: deque[Row]) -> Iterator[Record]:
+    def _records(self, assignment: Assignment, rows: deque[Row]) -> Generator[Record, None, None]:
         """Yield the records of one turn. Each counts as processed when the next one is requested."""
-        may_call, record, count, now = self._may_call, assignment.record, self._consumer.tally.add, time.monotonic
+        topic, partition, halted, stop = assignment.topic, assignment.partition, assignment.halted, self._stop
+        pauses, now, handled = self._pauses, time.monotonic, 0
         until = now() + TURN_TIME
-        while rows and may_call(assignment):
-            yield record(rows[0])
-            assignment.processed = rows.popleft()[0] + 1
-            count("handled")
-            if now() >= until:
-                return
+        # This is `_may_call` and `to_record` without their calls, which would take a third of a consumer's CPU time.
+        try:
+            while rows and not (halted._set or stop._set or (pauses.topics and pauses.covers(topic, partition))):
+                offset, key, value, headers, timestamp_ms = rows[0]
+                yield Record(topic, partition, offset, key, value, list(headers) if headers else (), timestamp_ms)
+                rows.popleft()
+                assignment.processed = offset + 1
+                handled += 1
+                if now() >= until:
+                    return
+        finally:
+            self._consumer.tally.add("handled", handled)
 
-    def _one_list(self, assignment: Assignment, rows: list[Row]) -> Iterator[list[Record]]:
+    def _one_list(self, assignment: Assignment, rows: list[Row]) -> Generator[list[Record], None, None]:
         records = list(map(assignment.record, rows))
         if self._may_call(assignment):
             yield records

@@ -45,6 +45,10 @@ class Encoder:
             key, value = copied(key), copied(value)
         if traceparent is None and self._traceparent:
             traceparent = self._traceparent()
+        if key is not None and value is not None and not (headers or traceparent or timestamp_ms):
+            before_key, before_value = _prefixes(len(key), len(value))
+            item = b"".join((before_key, key, before_value, value))
+            return (topic, False, partition), item, len(item) + RECORD_OVERHEAD
         head, tail, overhead = b"", b"", RECORD_OVERHEAD
         if key is not None:
             head = _prefix(1, len(key)) + key
@@ -89,6 +93,13 @@ class Encoder:
 def publish_request(topic: str, items: Iterable[bytes], partition: int | None = None) -> PublishRequest:
     """Return a request of `Publish` for encoded records."""
     return PublishRequest(topic=topic, records=RecordList.FromString(b"".join(items)).records, partition=partition)
+
+
+@lru_cache(4096)
+def _prefixes(key: int, value: int) -> tuple[bytes, bytes]:
+    """Return what precedes the key and the value of a record that has nothing else, given their lengths."""
+    before_key, before_value = _prefix(1, key), _prefix(2, value)
+    return _prefix(1, len(before_key) + key + len(before_value) + value) + before_key, before_value
 
 
 @lru_cache(4096)

@@ -194,11 +194,13 @@ class Lane:
                 self._partitions = publisher.partitions
                 if flight is self._flights[-1]:
                     self._publisher, self._valid_until = publisher, time.monotonic() + REFRESH_AFTER
-            batch.errors = {at: error for at in batch.left if isinstance(error := outcomes[at], Error)}
+            suspects = batch.left if Error in map(type, outcomes) else ()
+            batch.errors = {at: error for at in suspects if isinstance(error := outcomes[at], Error)}
             written = [at for at in batch.left if at not in batch.errors] if batch.errors else batch.left
             self._connection.tally.add("published", len(written))
             # A record with a permanent error stays open too, because a repeated request could still write it.
-            batch.settle(written, [outcomes[at] for at in written], list(batch.errors))
+            own = outcomes if len(written) == len(outcomes) else [outcomes[at] for at in written]
+            batch.settle(written, own, list(batch.errors))
         batch.in_doubt.update(at for at, error in batch.errors.items() if error.outcome_unknown)
         self.last_error = max(batch.errors.values(), key=lambda e: (e.retryable, e.retry_after), default=None)
         return self.last_error

@@ -11,7 +11,8 @@ class Pauses:
 
     def __init__(self) -> None:
         self.listeners = Listeners()
-        self._topics: dict[str, tuple[bool, dict[int, bool]]] = {}
+        self.topics: dict[str, tuple[bool, dict[int, bool]]] = {}
+        """For each topic that was ever named: its state, and that of the partitions that were named since."""
 
     def set(self, topic: str, partitions: Sequence[int], paused: bool) -> None:
         """Pause or resume some partitions, or else the whole topic."""
@@ -20,12 +21,12 @@ class Pauses:
         for partition in partitions:
             check_range("partition", partition, 0, MAX_PARTITION)
         if partitions:
-            self._topics.setdefault(topic, (False, {}))[1].update(dict.fromkeys(partitions, paused))
+            self.topics.setdefault(topic, (False, {}))[1].update(dict.fromkeys(partitions, paused))
         else:
-            self._topics[topic] = paused, {}
+            self.topics[topic] = paused, {}
         self.listeners.notify()
 
     def covers(self, topic: str, partition: int) -> bool:
         """Return whether a partition is paused."""
-        state = self._topics.get(topic)
+        state = self.topics.get(topic)
         return state is not None and state[1].get(partition, state[0])
