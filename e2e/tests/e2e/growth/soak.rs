@@ -23,6 +23,9 @@ const WARM_UP: Duration = Duration::from_mins(12);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Rounds start no faster than this, so that the load is the same on every machine that keeps up.
 const ROUND: Duration = Duration::from_secs(4);
+/// A bookie adds a huge page to its read buffers whenever more reads overlap than ever before. That pool has a limit of at least
+/// this size, so only what exceeds it counts as growth.
+const MIN_POOL_KIB: u64 = 32 << 10;
 const MEMBERS: [&str; 4] = ["meta-0", "bookie-0", "broker-0", "broker-1"];
 /// Everything that takes minutes or days by default takes seconds. The frequent ticks fill the quorum's history.
 const SETTINGS: [&str; 15] = [
@@ -92,6 +95,12 @@ fn count_files(folder: &Path) -> Result<u64> {
     Ok(count)
 }
 
+fn kib_of(memory: &str, field: &str) -> Result<u64> {
+    let value =
+        memory.lines().find_map(|line| line.strip_prefix(field)).with_context(|| format!("no {field}"))?;
+    Ok(value.trim().trim_end_matches(" kB").parse()?)
+}
+
 fn sample(secure: &SecureCluster, bucket: &Path, series: &mut Series) -> Result<()> {
     let cluster = &secure.cluster;
     let mut note = |name: String, value: u64, noise: u64| {
@@ -99,10 +108,11 @@ fn sample(secure: &SecureCluster, bucket: &Path, series: &mut Series) -> Result<
     };
     for member in MEMBERS {
         let process = format!("/proc/{}", cluster.pid(member)?.as_raw_nonzero());
-        let status = fs::read_to_string(format!("{process}/status"))?;
-        let anonymous =
-            status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
-        let kib: u64 = anonymous.trim().trim_end_matches(" kB").parse()?;
+        let memory = fs::read_to_string(format!("{process}/smaps_rollup"))?;
+        let pooled = if member.starts_with("bookie") { MIN_POOL_KIB } else { 0 };
+        let pooled = kib_of(&memory, "AnonHugePages:")?.min(pooled);
+        let kib = kib_of(&memory, "Anonymous:")? - pooled;
+        note(format!("KiB of pooled pages of {member}"), pooled, u64::MAX);
         note(format!("KiB of memory of {member}"), kib, (kib / 20).max(2_048));
         note(format!("open files of {member}"), fs::read_dir(format!("{process}/fd"))?.count() as u64, 8);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, cluster.port(&format!("{member}-http"))?));
