@@ -41,8 +41,8 @@ class Language:
 
 LANGUAGES = {
     "go": Language("franz-go", "rate", "at least", 1, 500_000, 1_500_000, 200_000),
-    "java": Language("Kafka's Java client", "rate", "at least", 1, 1_000_000, 1_000_000, 200_000),
-    "python": Language("confluent-kafka", "cpu_us", "at most", 2, 50_000, 350_000, 60_000),
+    "java": Language("Kafka's Java client", "rate", "at least", 1, 2_000_000, 2_000_000, 300_000),
+    "python": Language("confluent-kafka", "cpu_us", "at most", 2, 50_000, 350_000, 20_000),
     "typescript": Language("kafkajs", "cpu_us", "below", 1, 100_000, 200_000, 200_000),
 }
 COMPARISONS = {"at least": ge, "at most": le, "below": lt}
