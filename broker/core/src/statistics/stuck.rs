@@ -27,7 +27,7 @@ impl Statistics {
                 match response {
                     Ok(stuck) => all.extend(stuck),
                     Err(error) => {
-                        tracing::debug!(broker, %error, "a broker does not report stuck applications")
+                        tracing::debug!(broker, %error, "a broker does not report stuck applications");
                     }
                 }
             }

@@ -956,6 +956,18 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillApplicationIsStuck
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+          summary: The application that reads {{ $labels.group }}{{ $labels.queue }} makes
+            no progress, or keeps failing on a message.
+        expr: max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_stalled_seconds)
+          > 600 or max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_stalled_seconds)
+          > 600 or max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_worst_message_failures)
+          >= 25
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillQueueIsStale
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillqueueisstale

@@ -196,7 +196,7 @@ class _Dispatcher:
         topic, partition, halted, stop = assignment.topic, assignment.partition, assignment.halted, self._stop
         pauses, now, handled = self._pauses, time.monotonic, 0
         until = now() + TURN_TIME
-        # This is `_may_call` and `to_record` without their calls, which would take a third of a consumer's CPU time.
+        # This is `_may_call` and `to_record` without their calls, which would cost more than a simple handler.
         try:
             while rows and not (halted._set or stop._set or (pauses.topics and pauses.covers(topic, partition))):
                 offset, key, value, headers, timestamp_ms = rows[0]

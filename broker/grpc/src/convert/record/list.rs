@@ -76,7 +76,7 @@ fn too_many(field: &str, max: usize) -> RequestError {
 
 /// The first record of a list and what follows it, if it has only a key, a value or both, in the usual encoding.
 ///
-/// Most records do, and this takes a fifth of the time of the general decoder. It uses patterns instead of methods and `?`, because
+/// Most records do, and this is much faster than the general decoder. It uses patterns instead of methods and `?`, because
 /// the release profile calls those in unoptimised crates.
 #[inline]
 fn plain_record(list: &[u8]) -> Option<(RecordRef<'_>, &[u8])> {

@@ -329,7 +329,7 @@ impl Assignments {
             }
             // The rest was reported during this commit, which has made another one due.
             (CommitOutcome::Durable, true) if commit.offset < slot.processed => {
-                slot.committed = commit.offset
+                slot.committed = commit.offset;
             }
             (CommitOutcome::Durable | CommitOutcome::Refused, true) => self.remove(commit.partition),
             // Only the coordinator's next assignment ends a partition that is being read, because a topic can be restored.
