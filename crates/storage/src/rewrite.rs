@@ -14,6 +14,7 @@ pub(crate) mod sort;
 use std::{
     collections::BTreeMap,
     path::Path,
+    slice,
     sync::{Arc, atomic::Ordering},
 };
 
@@ -133,10 +134,18 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
         let share = s.live() as f64 / comparable_len(&s).max(1) as f64;
         let after = live + s.live();
         let is_thin = share < shared.config.rewrite_below && after <= shared.config.segment_bytes / 2;
-        let is_needed = is_full && !s.rewritten && sources.is_empty() && share < REWRITE_BELOW_WHEN_FULL;
-        if (is_thin || is_needed) && fits(after) {
+        let is_needed = is_full && !s.rewritten && share < REWRITE_BELOW_WHEN_FULL;
+        if (is_thin || (is_needed && sources.is_empty())) && fits(after) {
             live += s.live();
             sources.push(s);
+        } else if is_needed
+            && fits(s.live())
+            && !worth_it(&sources, live)
+            && worth_it(slice::from_ref(&s), s.live())
+        {
+            // Short segments come first. If copying them frees nothing, they must not keep this one waiting.
+            live = s.live();
+            sources = vec![s];
         }
     }
     if sources.is_empty() || !worth_it(&sources, live) {

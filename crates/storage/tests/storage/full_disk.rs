@@ -190,6 +190,35 @@ fn a_little_that_stays_in_every_segment_does_not_keep_the_disk_full() {
     }
 }
 
+/// A restart leaves a short segment, which has the fewest live bytes although copying it would free nothing.
+#[test]
+fn a_short_segment_does_not_keep_the_others_from_being_copied() {
+    let bench = bench(26);
+    let block = |ledger, e| entry_of(ledger, e, 3_800, 0);
+    let (engine, _) = bench.boot();
+    assert_eq!(add(&engine, block(3, 0), AddKind::Normal), Some(AddOutcome::Ok));
+    engine.shutdown();
+    drop(engine);
+    let (engine, _) = bench.boot();
+    let mut e = 0;
+    while state(&engine) == SpaceState::ReadWrite {
+        bench.clock.advance(Duration::from_millis(300));
+        add(&engine, block(1, e), AddKind::Normal);
+        add(&engine, block(2, 2 * e), AddKind::Normal);
+        add(&engine, block(2, 2 * e + 1), AddKind::Normal);
+        e += 1;
+    }
+    assert_eq!(collect(&engine, 1), Some(WriteOutcome::Ok));
+    while engine.maintain(&|_| {}).unwrap() {
+        bench.clock.advance(Duration::from_secs(2));
+        engine.step();
+    }
+    assert_eq!(state(&engine), SpaceState::ReadWrite, "{:?}", engine.info().lanes[0]);
+    for (ledger, e) in [(3, 0), (2, 0), (2, e)] {
+        assert_eq!(read(&engine, ledger, e), ReadOutcome::Entry(block(ledger, e)));
+    }
+}
+
 /// Recovery adds of new entries end before the room for fences does.
 #[test]
 fn recovery_adds_leave_room_for_fences() {
