@@ -96,6 +96,7 @@ fn judge(s: &Arc<Shared>) -> bool {
     let mut unwanted = s.stalls.lock().avoided();
     unwanted.retain(|b| !failed.contains(b));
     unwanted.extend(&failed);
+    let choice = Choice { table: &table, zone: &s.config.zone, failed: &failed, unwanted: &unwanted };
     for w in s.writers() {
         let members = w.members();
         let mine: Vec<BookieId> = change
@@ -110,15 +111,9 @@ fn judge(s: &Arc<Shared>) -> bool {
                 && w.first_awaited(*b).is_none()
         };
         if mine.is_empty() {
-            replace_restarting(s, &w, &table, &restarting, &unwanted);
+            replace_restarting(&w, &choice, &restarting);
         } else {
-            let record = w.inner.lock().core.record().clone();
-            let (mut leaving, mut spares) =
-                table.replacements(&record, &members, &mine, &unwanted, &s.config.zone);
-            // A bookie that was stalled recently is better than no spare.
-            if spares.len() < mine.len() && unwanted.len() > failed.len() {
-                (leaving, spares) = table.replacements(&record, &members, &mine, &failed, &s.config.zone);
-            }
+            let (leaving, spares) = choice.replacements(&w, &members, &mine);
             if spares.is_empty() || !mine.iter().all(can_wait) {
                 w.step(Input::Replace { failed: &leaving, spares: &spares });
             }
@@ -138,14 +133,36 @@ fn judge(s: &Arc<Shared>) -> bool {
     false
 }
 
+/// What one pass chooses its spares from.
+struct Choice<'a> {
+    table: &'a BookieTable,
+    zone: &'a str,
+    failed: &'a [BookieId],
+    /// The failed bookies, and those that were stalled recently.
+    unwanted: &'a [BookieId],
+}
+
+impl Choice<'_> {
+    /// The members that leave, in order, and the spares for them.
+    fn replacements(
+        &self,
+        w: &WriterShared,
+        members: &[BookieId],
+        lost: &[BookieId],
+    ) -> (Vec<BookieId>, Vec<BookieId>) {
+        let record = w.inner.lock().core.record().clone();
+        let without = |unusable| self.table.replacements(&record, members, lost, unusable, self.zone);
+        let (leaving, spares) = without(self.unwanted);
+        // A bookie that was stalled recently is better than no spare.
+        if spares.len() < lost.len() && self.unwanted.len() > self.failed.len() {
+            return without(self.failed);
+        }
+        (leaving, spares)
+    }
+}
+
 /// A ledger that needs all its replicas writes nothing during a restart, so it takes a spare as soon as after a crash.
-fn replace_restarting(
-    s: &Shared,
-    w: &Arc<WriterShared>,
-    table: &BookieTable,
-    restarting: &[BookieId],
-    unwanted: &[BookieId],
-) {
+fn replace_restarting(w: &Arc<WriterShared>, choice: &Choice<'_>, restarting: &[BookieId]) {
     let awaited: Vec<BookieId> =
         restarting.iter().copied().filter(|b| w.first_awaited(*b).is_some()).collect();
     if awaited.is_empty() {
@@ -153,8 +170,7 @@ fn replace_restarting(
     }
     let members = w.members();
     if members.len() > 1 && members.len() == usize::from(w.ack_quorum()) {
-        let record = w.inner.lock().core.record().clone();
-        let (leaving, spares) = table.replacements(&record, &members, &awaited, unwanted, &s.config.zone);
+        let (leaving, spares) = choice.replacements(w, &members, &awaited);
         if !spares.is_empty() {
             w.step(Input::Replace { failed: &leaving, spares: &spares });
         }

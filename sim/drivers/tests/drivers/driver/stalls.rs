@@ -74,6 +74,22 @@ async fn a_hung_bookie_stays_out_until_some_time_after_its_disk_returns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn two_of_two_take_a_recently_stalled_spare_during_a_restart() {
+    let c = Cluster::new(3);
+    let w = c.client.open_writer(c.create(1, 2, 2));
+    append(&w, 1).await;
+    c.bookies[0].stall();
+    timeout(MINUTE, append(&w, 1)).await.unwrap();
+    c.bookies[0].release().await;
+    until("the end of the stall", || c.client.stalled_bookies().is_empty()).await;
+    c.meta.edit_table(|t| t[1].restarting = true);
+    c.bookies[1].cut();
+    timeout(Duration::from_secs(7), append(&w, 1)).await.unwrap();
+    assert_eq!(candidates(&c, 2), 2, "it is still avoided");
+    assert!(w.record().fragments.pop().unwrap().ensemble.contains(&c.bookies[0].id));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_recovery_replaces_a_bookie_whose_syncs_hang_while_it_serves_reads() {
     for (is_known, limit) in [(true, Duration::from_secs(3)), (false, Duration::from_secs(21))] {
         let c = Cluster::new(3);
