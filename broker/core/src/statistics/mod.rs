@@ -13,6 +13,7 @@ mod channels;
 mod connections;
 mod gather;
 mod history;
+mod last_seen;
 mod lists;
 mod page;
 mod report;
@@ -21,7 +22,7 @@ mod stuck;
 mod traffic;
 mod usage;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
@@ -29,7 +30,7 @@ use tidemill_types::{GroupName, TopicId};
 use tokio::time::Instant;
 
 pub(crate) use self::sampling::run;
-use self::{backlog_history::BacklogHistory, gather::Latest, history::History};
+use self::{backlog_history::BacklogHistory, gather::Latest, history::History, last_seen::LastSeen};
 use crate::{
     access::Access,
     availability::Availability,
@@ -62,8 +63,7 @@ pub struct Statistics {
     writes: Mutex<Rates<TopicId, 2>>,
     /// The records that the groups here have committed.
     commits: Mutex<Rates<(GroupName, TopicId), 1>>,
-    /// When each other broker last had a session. One that has stopped since is missing from the history.
-    last_seen: Mutex<BTreeMap<String, Instant>>,
+    last_seen: Mutex<LastSeen>,
     latest: Opaque<Latest>,
     started: Instant,
 }

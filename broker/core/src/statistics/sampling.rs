@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     Statistics,
-    history::{INTERVAL, MAX_SAMPLES, Totals},
+    history::{INTERVAL, Totals},
 };
 use crate::groups::figures::CommittedSums;
 
@@ -55,7 +55,7 @@ impl Statistics {
         }
         self.latest.clear();
         let others = self.metadata.named_other_brokers();
-        self.last_seen.lock().extend(others.into_iter().map(|(name, _)| (name, now)));
+        self.last_seen.lock().record(others.into_iter().map(|(name, _)| name), now);
         let current = self.groups.stored_records();
         if current != last.stored_records {
             let sums = self.groups.committed_sums().await;
@@ -72,11 +72,9 @@ impl Statistics {
         )
     }
 
-    /// Forgets deleted topics and groups, and the brokers that stopped before the history begins.
+    /// Forgets deleted topics and groups.
     fn prune(&self, committed: &CommittedSums, now: Instant) {
         self.commits.lock().prune(now, |key| committed.contains_key(key));
-        let samples_since = |seen: Instant| (now - seen).as_secs() / INTERVAL.as_secs();
-        self.last_seen.lock().retain(|_, seen| samples_since(*seen) <= MAX_SAMPLES as u64);
         let table = self.metadata.mirror().table();
         self.writes.lock().prune(now, |topic| table.topic(*topic).is_some());
     }

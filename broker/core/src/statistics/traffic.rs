@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 
 use super::{
     Statistics,
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{MissingBroker, TrafficHistory, TrafficPoint},
+    api::{TrafficHistory, TrafficPoint},
     error::RequestError,
     metrics::recent::latency_bound,
 };
@@ -40,13 +41,9 @@ impl Statistics {
                 gathered.reports.iter().map(|(_, report)| report.traffic.as_slice()).collect();
             let mut missing = gathered.missing.clone();
             let covered = Duration::from_millis(step_ms * steps as u64);
-            for (name, seen) in &*self.last_seen.lock() {
-                let was_asked = gathered.reports.iter().any(|(asked, _)| asked == name)
-                    || gathered.missing.iter().any(|asked| asked.name == *name);
-                if !was_asked && seen.elapsed() < covered {
-                    missing.push(MissingBroker { name: name.clone(), reason: "it has stopped".to_owned() });
-                }
-            }
+            let mut asked: Vec<&String> = gathered.reports.iter().map(|(name, _)| name).collect();
+            asked.extend(gathered.missing.iter().map(|broker| &broker.name));
+            missing.extend(self.last_seen.lock().departed(&asked, covered, Instant::now()));
             Ok(TrafficHistory {
                 points: points(&histories, self.node.clock().realtime_ms(), step_ms.cast_signed()),
                 step_ms,

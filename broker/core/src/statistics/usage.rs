@@ -73,17 +73,6 @@ impl Merged {
     }
 }
 
-/// The brokers that have no session now, but may have served some of the recent traffic.
-fn departed(last_seen: &BTreeMap<String, Instant>, live: &[String], now: Instant) -> Vec<MissingBroker> {
-    let gone =
-        last_seen.iter().filter(|(name, seen)| now - **seen <= WINDOW + INTERVAL && !live.contains(name));
-    gone.map(|(name, _)| MissingBroker {
-        name: name.clone(),
-        reason: "it has stopped or is cut off".to_owned(),
-    })
-    .collect()
-}
-
 /// Whether it is a topic of clients that has not been deleted.
 fn is_listed(table: &MetaTable, topic: &TopicRecord) -> bool {
     !topic.deleting && !topic.name.is_internal() && !table.is_tombstone(topic.id)
@@ -127,7 +116,8 @@ impl Statistics {
             let (own, (brokers, responses)) = join(self.own_usage(&status.tenant), others).await;
             let mut merged = Merged::default();
             merged.add(self.node.config().name.clone(), Ok(own));
-            merged.missing = departed(&self.last_seen.lock(), &brokers, Instant::now());
+            let asked: Vec<&String> = brokers.iter().collect();
+            merged.missing = self.last_seen.lock().departed(&asked, WINDOW + INTERVAL, Instant::now());
             for (broker, response) in brokers.into_iter().zip(responses) {
                 merged.add(broker, response);
             }
@@ -289,15 +279,6 @@ mod tests {
             ["old", "silent"]
         );
         assert_eq!(merged.missing[0].reason, "it runs a version before 0.5.0");
-    }
-
-    #[test]
-    fn a_broker_without_a_session_is_missing_while_its_traffic_is_recent() {
-        let start = Instant::now();
-        let last_seen = BTreeMap::from(["gone", "live"].map(|name| (name.to_owned(), start)));
-        let missing = |after: Duration| departed(&last_seen, &["live".to_owned()], start + after);
-        assert_eq!(missing(WINDOW).iter().map(|broker| broker.name.as_str()).collect::<Vec<_>>(), ["gone"]);
-        assert!(missing(2 * WINDOW).is_empty());
     }
 
     #[test]
