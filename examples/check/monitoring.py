@@ -50,11 +50,12 @@ def query(prometheus: str, expression: str) -> list[Any]:
 
 
 def expressions() -> list[str]:
-    """Return the queries of the dashboard, the KEDA example and the bill, and every metric that an alert uses."""
+    """Return the queries of the dashboard, the KEDA example and the manual, and every metric that an alert uses."""
     panels = json.loads((CHART / "dashboards/cluster.json").read_text())["panels"]
     found = [re.sub(r"\$\w+", ".*", target["expr"]) for panel in panels for target in panel.get("targets", [])]
     found += re.findall(r"query: (.*)", (ROOT / "examples/keda/scaledobjects.yaml").read_text())
-    for block in re.findall(r"```promql\n(.*?)\n```", (ROOT / "docs/guides/usage.md").read_text(), re.DOTALL):
+    manual = "".join(page.read_text() for page in sorted((ROOT / "docs").rglob("*.md")))
+    for block in re.findall(r"```promql\n(.*?)\n```", manual, re.DOTALL):
         # The steps of a subquery are longer than this check.
         found += re.split(r"\n(?=sum)", block.replace("[30d:5m]", "[1m:1s]"))
     return found + sorted(set(re.findall(r"tidemill_(?:broker|bookie|meta)_\w+(?:\{.*?\})?", RULES)))
