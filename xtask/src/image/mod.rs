@@ -28,7 +28,7 @@ pub(crate) use root::{compile, single};
 pub(crate) use sbom::of_binaries as bills_of_binaries;
 
 /// Above this size an image is not what a node should have to fetch.
-const LARGEST: u64 = 40 * 1024 * 1024;
+const LARGEST: u64 = 48 * 1024 * 1024;
 
 /// Flags of `cargo xtask image`.
 #[derive(clap::Args)]
