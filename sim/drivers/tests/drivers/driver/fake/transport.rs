@@ -42,9 +42,11 @@ impl Transport for FakeTransport {
             };
             tokio::spawn(async move {
                 loop {
+                    // The cut comes first, or the bookie would sometimes confirm an add that was sent after it.
                     let batch = tokio::select! {
-                        m = queue.recv() => m,
+                        biased;
                         () = cut.cancelled() => return,
+                        m = queue.recv() => m,
                     };
                     let Some(AddBatch { adds: batch, lacs }) = batch else { return cut.cancel() };
                     b.state.lock().streams[stream].entries += batch.len();
