@@ -9,6 +9,9 @@ use tidemill_types::MemberId;
 const FRESH: Duration = Duration::from_secs(30);
 /// How long a new leader waits for the members that it has not heard. By then the sessions of dead ones have expired.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// It does not wait if they could move the time by no more than this. Brokers follow a step below [`CLOCK_TOLERANCE`] at once, so
+/// whatever they stamped before the step expires that much too early.
+const NEGLIGIBLE_MS: u64 = 100;
 /// A delayed message makes its sender's clock seem to be behind, so the highest of this many readings counts.
 const READINGS: usize = 3;
 
@@ -96,7 +99,7 @@ impl Clocks {
         let majority = expected / 2 + 1;
         // Most of the expected clocks have reached `low`, and most have not passed `high`.
         let (low, high) = (clocks[clocks.len().checked_sub(majority)?], clocks[majority - 1]);
-        if clocks.len() < expected && disagree(low, high) {
+        if clocks.len() < expected && low.abs_diff(high) > NEGLIGIBLE_MS {
             return None;
         }
         let is_alone = clocks.len() == 1 && own.continued_ms > 0 && disagree(own.wall_ms, own.continued_ms);
@@ -203,6 +206,17 @@ mod tests {
         assert_eq!(clocks.agreed_ms(restarted(1)), None);
         assert_eq!(clocks.agreed_ms(restarted(6)), Some(true_ms(6)));
         assert_eq!(clocks.agreed_ms(restarted(40)), Some(TRUE - WEEK), "the leader is alone again");
+    }
+
+    #[test]
+    fn after_an_outage_a_clock_that_is_slightly_behind_does_not_set_the_time_by_being_heard_early() {
+        let mut clocks = Clocks::default();
+        let restarted = Own { continued_ms: TRUE - WEEK, ..leader(1, 0, 4) };
+        hear(&mut clocks, 1, 1, -3_000);
+        hear(&mut clocks, 2, 1, 0);
+        assert_eq!(clocks.agreed_ms(restarted), None);
+        hear(&mut clocks, 3, 1, 0);
+        assert_eq!(clocks.agreed_ms(restarted), Some(true_ms(1)));
     }
 
     #[test]
