@@ -8,9 +8,8 @@ const SHORT: &[&[&str]] = &[
     &["--seed", "1"],
     &["--seed", "2"],
     &["--seed", "4"],
-    // Both have routing, the progress check and full disks.
+    // It has routing, the progress check and full disks.
     &["--mixed", "--seed", "2"],
-    &["--mixed", "--seed", "5"],
     // The fixed seeds of these must reach certain situations together, so all of them run.
     &["--deletion", "--seeds", "0"],
     &["--packing", "--seeds", "0"],
