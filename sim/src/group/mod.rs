@@ -10,11 +10,13 @@
 //! | L | nothing but its own word or its silence ends a member's life |
 //! | D | a member is removed early exactly when its latest stream broke and it was not heard since |
 //! | P | when everything is heard again, each partition comes to one member |
+//! | Z | when the owners and the members have settled too, each member reads in its own zone |
 
 mod model;
 mod scope;
 mod streams;
 mod world;
+mod zones;
 
 pub use model::{GroupModel, Step};
 pub use scope::GroupScope;

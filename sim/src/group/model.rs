@@ -36,6 +36,10 @@ pub enum Step {
     OpenStream(usize),
     /// Another coordinator.
     FailOver,
+    /// All owners change their zones.
+    MoveOwners,
+    /// Enough time passes for the coordinator to swap partitions into their owners' zones.
+    Repair,
     /// The message with this number comes, and is gone or comes again later.
     Deliver(usize, bool),
 }
@@ -48,15 +52,20 @@ impl Model for GroupModel {
         let mut coordinator = Coordinator::new(self.0.settings());
         coordinator.set_topics(self.0.topics(), NOW);
         let s = &self.0;
-        World {
+        let mut world = World {
             coordinator,
             members: Default::default(),
             net: BTreeSet::new(),
             left: [s.joins, s.beats, s.commits, s.leaves, s.expiries, s.fail_overs, s.twice, s.streams],
             streams: Default::default(),
+            zones: None,
             newest: BTreeMap::new(),
             broken: None,
+        };
+        if s.has_zones {
+            world.begin_with_zones(s);
         }
+        world
     }
 
     fn actions(&self, w: &World, out: &mut Vec<Step>) {
@@ -91,6 +100,10 @@ impl Model for GroupModel {
         }
         if w.left[5] > 0 {
             out.push(Step::FailOver);
+        }
+        if let Some(zones) = w.zones {
+            out.extend((zones.owner_moves < self.0.owner_moves).then_some(Step::MoveOwners));
+            out.extend((zones.repairs < self.0.repairs).then_some(Step::Repair));
         }
         for n in 0..w.net.len() {
             out.push(Step::Deliver(n, false));
@@ -152,6 +165,8 @@ impl Model for GroupModel {
                 w.left[5] -= 1;
                 w.fail_over(&self.0);
             }
+            Step::MoveOwners => w.move_owners(&self.0),
+            Step::Repair => w.repair(),
             Step::Deliver(n, again) => {
                 if let Some(message) = w.net.iter().nth(n).cloned() {
                     if again {
@@ -169,8 +184,10 @@ impl Model for GroupModel {
     fn fingerprint(&self, w: &World) -> u128 {
         let groups: Vec<_> = w.coordinator.states().collect();
         let streams = (self.0.streams > 0).then(|| (&w.streams, w.coordinator.next_deadline()));
+        // The group's memory has what its log lacks: when a repair is due, and whether one is under way.
+        let zones = w.zones.map(|zones| (zones, w.coordinator.describe(&group())));
         Print::of(&format!(
-            "{groups:?}{streams:?}{:?}{:?}{:?}{:?}{:?}",
+            "{groups:?}{streams:?}{zones:?}{:?}{:?}{:?}{:?}{:?}",
             w.members, w.net, w.left, w.newest, w.broken
         ))
     }

@@ -28,6 +28,12 @@ pub struct GroupScope {
     pub twice: u8,
     /// Streams that members open, each of which may break.
     pub streams: u8,
+    /// Whether each member has a zone of its own. The group then begins at rest, with the owners in the other member's zone.
+    pub has_zones: bool,
+    /// Times that all owners change their zones.
+    pub owner_moves: u8,
+    /// Times that the group has been unchanged for long enough to swap partitions into their owners' zones.
+    pub repairs: u8,
     /// The coordinator's rules.
     pub rules: Rules,
     /// A new coordinator knows the members of the old one.
@@ -50,6 +56,9 @@ impl GroupScope {
             fail_overs: 0,
             twice: 0,
             streams: 0,
+            has_zones: false,
+            owner_moves: 0,
+            repairs: 0,
             rules: Rules::default(),
             members_are_in_the_log: true,
             order_is_in_the_log: true,

@@ -9,7 +9,7 @@ use tidemill_group::{
 };
 use tidemill_types::{GroupName, PartitionId, TopicName};
 
-use super::{scope::GroupScope, streams::Streams};
+use super::{scope::GroupScope, streams::Streams, zones::Zones};
 
 /// Members.
 pub(super) const MEMBERS: usize = 2;
@@ -56,6 +56,7 @@ pub struct World {
     pub(super) net: BTreeSet<Message>,
     pub(super) left: [u8; 8],
     pub(super) streams: [Streams; MEMBERS],
+    pub(super) zones: Option<Zones>,
     /// The newest commit that counted: its grant and its number.
     pub(super) newest: BTreeMap<PartitionId, (u64, u64)>,
     pub(super) broken: Option<String>,
@@ -139,7 +140,7 @@ impl World {
                     subscription: Subscription { topics: BTreeSet::from([topic()]), pattern: None },
                     session_ms: None,
                     rebalance_ms: None,
-                    zone: None,
+                    zone: self.zone_of(m),
                 };
                 let outcome = self.coordinator.join(join, NOW);
                 let ok = outcome.answer.is_ok();
@@ -159,7 +160,7 @@ impl World {
                     owned: Some(owned),
                     subscription: None,
                     report: None,
-                    zone: None,
+                    zone: self.zone_of(m),
                 };
                 let ok = self.coordinator.heartbeat(beat, NOW).answer.is_ok();
                 self.streams[m].lost &= !ok;
@@ -230,30 +231,36 @@ impl World {
         next.loaded(NOW);
         next.set_topics(scope.topics(), NOW);
         self.coordinator = next;
+        self.announce_owners(scope);
         // Streams end with their coordinator.
         self.streams = Default::default();
         self.net.retain(|message| !matches!(message, Message::Broke { .. }));
     }
 
+    /// Drops what is on the network, and lets each member talk to the coordinator without delay until the group should be at rest.
+    pub(super) fn settle(&mut self) {
+        self.net.clear();
+        for _ in 0..4 {
+            for m in 0..MEMBERS {
+                let request = if self.is_in(m) { self.beat(m) } else { Some(self.join(m)) };
+                let Some(request) = request else { continue };
+                self.deliver(request);
+                for answer in std::mem::take(&mut self.net) {
+                    self.deliver(answer);
+                }
+                self.apply(m, true);
+            }
+        }
+    }
+
     /// Nothing is late any more: does the group come to rest?
     pub(super) fn heals(&self, scope: &GroupScope) -> Result<(), String> {
         let mut w = self.clone();
-        w.net.clear();
-        for _ in 0..4 {
-            for m in 0..MEMBERS {
-                let request = if w.is_in(m) { w.beat(m) } else { Some(w.join(m)) };
-                let Some(request) = request else { continue };
-                w.deliver(request);
-                for answer in std::mem::take(&mut w.net) {
-                    w.deliver(answer);
-                }
-                w.apply(m, true);
-            }
-        }
+        w.settle();
         let held: Vec<PartitionId> = w.members.iter().flat_map(|m| m.holding.keys().copied()).collect();
         let each: BTreeSet<PartitionId> = held.iter().copied().collect();
         if held.len() == each.len() && each.len() == scope.partitions as usize {
-            Ok(())
+            w.becomes_local(scope)
         } else {
             Err(format!("P: in the end {held:?} are held"))
         }

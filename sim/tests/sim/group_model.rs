@@ -206,3 +206,26 @@ fn streams_break_and_the_coordinator_fails_over() {
 fn a_replaced_stream_that_removes_its_member_is_found() {
     broken("replaced stream", "D", reconnecting(), off(|r| r.only_the_current_stream_counts = false));
 }
+
+/// Two members whose partitions are owned in each other's zones, so that a repair swaps them.
+fn zoned() -> GroupScope {
+    GroupScope::small().with(|s| {
+        s.has_zones = true;
+        s.partitions = 2;
+        s.joins = 0;
+        s.repairs = 1;
+    })
+}
+
+#[test]
+fn a_swap_between_zones_outlasts_failovers_moving_owners_and_lost_members() {
+    holds("swap", zoned().with(|s| s.beats = 4));
+    holds("swap and fail-over", zoned().with(|s| (s.beats, s.fail_overs, s.commits) = (3, 1, 1)));
+    holds("swap and owners that return", zoned().with(|s| (s.beats, s.owner_moves, s.repairs) = (3, 1, 2)));
+    holds("swap and expiry", zoned().with(|s| (s.expiries, s.joins) = (1, 1)));
+}
+
+#[test]
+fn a_swap_that_does_not_wait_for_the_other_member_is_found() {
+    broken("hasty swap", "OH", zoned(), off(|r| r.grants_wait = false));
+}
