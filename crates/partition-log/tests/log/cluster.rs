@@ -101,14 +101,19 @@ impl Cluster {
 
     /// A broker in a new session.
     pub(crate) fn broker(&self, n: u128) -> Broker {
+        self.broker_in(n, "")
+    }
+
+    /// A broker whose ledgers should have a replica in this zone.
+    pub(crate) fn broker_in(&self, n: u128, zone: &str) -> Broker {
         let Reply::Session { session, .. } =
             self.quorum.own(Command::OpenSession(spec(id(n), MemberRole::Broker)))
         else {
             panic!("session")
         };
         let meta = Client::new(self.quorum.clone(), session);
-        let ledgers =
-            LedgerClient::with_transport(meta.clone(), self.network.clone(), LedgerConfig::new(CLUSTER));
+        let config = LedgerConfig { zone: zone.to_owned(), ..LedgerConfig::new(CLUSTER) };
+        let ledgers = LedgerClient::with_transport(meta.clone(), self.network.clone(), config);
         let ctx =
             LogContext::new(ledgers, meta.clone(), self.clock.clone(), meta.clone(), self.config.clone());
         Broker { id: id(n), meta, ctx, clock: self.clock.clone() }
@@ -149,10 +154,18 @@ impl Cluster {
 
     /// Registers a bookie again under another name.
     pub(crate) fn rename_bookie(&self, id: MemberId, name: &str) {
-        let session = self.quorum.state.lock().member(id).and_then(|m| m.session);
-        self.quorum.own(Command::ExpireSession { session: session.unwrap(), member: id });
-        self.quorum
-            .own(Command::OpenSession(MemberSpec { name: name.to_owned(), ..spec(id, MemberRole::Bookie) }));
+        self.register_again(MemberSpec { name: name.to_owned(), ..spec(id, MemberRole::Bookie) });
+    }
+
+    /// Registers a bookie again in another zone.
+    pub(crate) fn move_bookie(&self, id: MemberId, zone: &str) {
+        self.register_again(MemberSpec { zone: zone.to_owned(), ..spec(id, MemberRole::Bookie) });
+    }
+
+    fn register_again(&self, spec: MemberSpec) {
+        let session = self.quorum.state.lock().member(spec.id).and_then(|m| m.session);
+        self.quorum.own(Command::ExpireSession { session: session.unwrap(), member: spec.id });
+        self.quorum.own(Command::OpenSession(spec));
     }
 
     /// They are back.

@@ -1,4 +1,4 @@
-//! An open ledger follows a change of its topic's pools, or of the nodes of its bookies.
+//! An open ledger follows a change of its topic's pools, or of the nodes and zones of the bookies.
 
 use std::time::Duration;
 
@@ -62,4 +62,33 @@ async fn a_ledger_with_an_ack_quorum_on_one_node_is_rolled_once() {
     crate::cluster::settle().await;
     produce(&log, "third").await;
     assert_eq!(log.describe().open_ledger, Some(new));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ledger_is_rolled_once_when_it_can_get_a_replica_in_its_owners_zone() {
+    let c = Cluster::new();
+    for (n, bookie) in c.network.bookies.iter().enumerate() {
+        c.move_bookie(bookie.id, &format!("zone-{n}"));
+    }
+    let b = c.broker_in(1, "east");
+    let log = c.serve(&b).await;
+    let ledger_after_a_check = async || {
+        produce(&log, "before").await;
+        b.tick(&log, Duration::from_mins(2));
+        crate::cluster::settle().await;
+        produce(&log, "after").await;
+        log.describe().open_ledger
+    };
+    produce(&log, "first").await;
+    let old = log.describe().open_ledger;
+    assert_eq!(ledger_after_a_check().await, old, "no bookie is in the owner's zone");
+
+    // The zones are as well spread as before, so only the owner's zone can be the reason.
+    let ensemble = || c.quorum.view(c.partition).ledgers.last().unwrap().fragments[0].ensemble.clone();
+    let unused = c.network.bookies.iter().map(|b| b.id).find(|id| !ensemble().contains(id)).unwrap();
+    c.move_bookie(unused, "east");
+    b.tick(&log, Duration::from_mins(2));
+    let new = rolled(&log, old).await;
+    assert!(ensemble().len() == 3 && ensemble().contains(&unused));
+    assert_eq!(ledger_after_a_check().await, Some(new));
 }
