@@ -3,8 +3,9 @@
 import re
 import urllib.request
 
-from confluent_kafka import TopicPartition
+from confluent_kafka import AcknowledgeType, TopicPartition
 from helpers import WAIT, read, start
+from test_share_groups import consumer, from_earliest, work
 
 
 def total(cluster, name, label):
@@ -23,9 +24,24 @@ def test_records_count_once_and_client_rack_names_the_zone(tmp_path):
 
         # No member is in the last zone, so the client may mean any.
         for rack in ("east", "west", "use1-az1"):
-            with cluster.consumer(rack, client_rack=rack) as consumer:
-                consumer.assign([TopicPartition("orders", 0, 0)])
-                assert len(read(consumer, 5)) == 5
+            with cluster.consumer(rack, client_rack=rack) as reader:
+                reader.assign([TopicPartition("orders", 0, 0)])
+                assert len(read(reader, 5)) == 5
         assert total(cluster, "read_records", "") == 15
         for locality in ("same_zone", "cross_zone", "unknown"):
             assert 5000 < total(cluster, "read_bytes", locality) < 6000
+
+
+def test_each_delivery_to_a_share_group_counts_as_a_read(tmp_path):
+    def release_once(message):
+        return AcknowledgeType.RELEASE if message.delivery_count() == 1 else AcknowledgeType.ACCEPT
+
+    with start(tmp_path, "--brokers=1") as cluster:
+        cluster.create("orders")
+        cluster.write("orders", [b"x" * 1000] * 5)
+        from_earliest(cluster, "orders")
+        with consumer(cluster, "orders") as member:
+            assert len(work([member], release_once, lambda got: len(got) >= 10)) == 10
+        assert total(cluster, "written_records", "") == 5
+        assert total(cluster, "read_records", "") == 10
+        assert 10_000 <= total(cluster, "read_bytes", "") < 12_000

@@ -81,6 +81,12 @@ fn records_survive_an_outage_of_the_bucket_a_crash_and_the_loss_of_the_cluster()
     // 20 MB, which is a multipart upload.
     produce(&cluster, "orders", 0..2_000, 10_000)?;
     move_to_bucket(&cluster, "orders")?;
+    cli(&cluster, "tenant set shop --names orders")?;
+    wait_until(&cluster, "the tenant's bytes are in the bucket", || {
+        let total = &json(&cluster, "tenant describe shop")?["total"];
+        let megabytes = ["bookieBytes", "bucketBytes"].map(|tier| Some(total[tier].as_u64()? / 1_000_000));
+        Ok(megabytes == [Some(0), Some(20)])
+    })?;
     assert!(refused_start(&offload, &KEYS)?.contains("each cluster needs its own prefix"));
 
     minio.kill()?;
