@@ -9,8 +9,8 @@ use tidemill_types::MemberId;
 const FRESH: Duration = Duration::from_secs(30);
 /// How long a new leader waits for the members that it has not heard. By then the sessions of dead ones have expired.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// It does not wait if they could move the time by no more than this. Brokers follow a step below [`CLOCK_TOLERANCE`] at once, so
-/// whatever they stamped before the step expires that much too early.
+/// A new leader does not wait for clocks that could move the time by no more than this. Brokers follow a step below
+/// [`CLOCK_TOLERANCE`] at once, so whatever they stamped before the step expires that much too early.
 const NEGLIGIBLE_MS: u64 = 100;
 /// A delayed message makes its sender's clock seem to be behind, so the highest of this many readings counts.
 const READINGS: usize = 3;
