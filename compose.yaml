@@ -1,4 +1,4 @@
-# One persistent node for development: `docker compose up --wait`. See docs/guides/docker.md.
+# One persistent node for development: `docker compose up --wait`. See docs/guides/getting-started.md.
 services:
   tidemill:
     build:

@@ -1,4 +1,4 @@
-//! Warns of a data directory whose file system is not a recommended one. `docs/ops/bookie.md` gives the reasons.
+//! Warns of a data directory whose file system is not a recommended one. `docs/reference/servers.md` gives the reasons.
 
 use std::path::{Path, PathBuf};
 

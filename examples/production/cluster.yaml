@@ -13,7 +13,7 @@ spec:
     # New pods wait for a zone that has no nodes yet, because their volumes would keep them in the other zones.
     minZones: 3
   # Drain the bookie of a cordoned node, and replace members whose local volume has gone with its node.
-  # A drain has to fit the platform's deadline: see docs/ops/kubernetes/node-upgrades.md.
+  # A drain has to fit the platform's deadline: see docs/ops/upgrade.md.
   nodeReplacement: {}
   meta:
     replicas: 3

@@ -1,7 +1,7 @@
 //! The broker role: the gRPC front of [`tidemill_broker_core`], and the code that starts both.
 //!
 //! A service in `service` decodes a request, calls one operation of the core and encodes the result. It holds no domain rule.
-//! The API is documented in `broker/grpc/API.md`, and running a broker in `docs/ops/broker.md`.
+//! The API is documented in `broker/grpc/API.md`, and running a broker in `docs/reference/servers.md`.
 
 mod authentication;
 mod charged;

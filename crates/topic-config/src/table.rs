@@ -93,7 +93,7 @@ const fn of_schema(
     level: u32,
 ) -> Row {
     let setting = Setting::new(key, values, default, description);
-    let setting = setting.guide("../guides/schema-validation.md").field(key).level(level).mirrored();
+    let setting = setting.guide("../guides/schemas.md#validate-records").field(key).level(level).mirrored();
     Row { setting, deletes: Never, stored: Named }
 }
 

@@ -53,7 +53,7 @@ pub(super) fn describe(input: &Input<'_>, uuid: &str) -> String {
         quorum.members.iter().find(|member| member.uuid == uuid).and_then(|member| of(input, member));
     match status {
         Some(DrainStatus { percent: Some(percent), .. }) if is_stalled(input, uuid) => {
-            format!(", but has stalled at {percent}%: see docs/ops/drain.md")
+            format!(", but has stalled at {percent}%: see docs/ops/scale.md")
         }
         Some(DrainStatus { percent: Some(percent), remaining_minutes }) => {
             format!(" ({percent}% done, about {remaining_minutes} min left)")

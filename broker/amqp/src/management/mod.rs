@@ -1,4 +1,4 @@
-//! RabbitMQ's management API, which `docs/guides/rabbitmq-management.md` describes.
+//! RabbitMQ's management API, which `docs/guides/from-rabbitmq.md` describes.
 //!
 //! The core's listener handles HTTP and credentials. Each kind of object has a module with its routes, listed in [`ROUTES`].
 

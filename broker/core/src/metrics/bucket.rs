@@ -1,4 +1,4 @@
-//! Metrics of the object store. They are documented in `docs/ops/broker.md`.
+//! Metrics of the object store. They are documented in `docs/reference/metrics.md`.
 
 use std::sync::{
     Arc, OnceLock,

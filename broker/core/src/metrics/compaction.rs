@@ -1,4 +1,4 @@
-//! Compaction metrics. They are documented in `docs/ops/broker.md`.
+//! Compaction metrics. They are documented in `docs/reference/metrics.md`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! Metrics of offloading. They are documented in `docs/ops/broker.md`.
+//! Metrics of offloading. They are documented in `docs/reference/metrics.md`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! Transaction metrics. They are documented in `docs/ops/broker.md`.
+//! Transaction metrics. They are documented in `docs/reference/metrics.md`.
 
 use std::{
     collections::BTreeMap,

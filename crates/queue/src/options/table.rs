@@ -33,7 +33,7 @@ impl Row {
 const DELAY: Values = Number(0, MAX_DELAY_MS.cast_signed());
 const TIMEOUT: Values = Number(1, MAX_DELAY_MS.cast_signed());
 const LENGTH: Values = Number(0, i64::MAX);
-const FILTERING: &str = "../guides/producing-and-consuming.md#filtering";
+const FILTERING: &str = "../guides/consuming.md#filtering";
 
 /// Every setting, in the order of the reference. A setting that is valid only together with another comes after it.
 pub static TABLE: &[Row] = &[

@@ -1,4 +1,4 @@
-//! Bookies that are down or lost, and the runbooks in `docs/ops/repair.md`.
+//! Bookies that are down or lost, and the runbooks in `docs/ops/kubernetes/replace-a-disk.md`.
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;

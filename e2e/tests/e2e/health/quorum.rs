@@ -1,4 +1,4 @@
-//! The runbooks in `docs/ops/meta.md` and `docs/ops/restore.md` for a quorum of three.
+//! The runbooks in `docs/ops/kubernetes/replace-a-disk.md` and `docs/ops/restore.md` for a quorum of three.
 
 use std::{fs, net::TcpStream};
 
