@@ -13,7 +13,7 @@ type assignment struct {
 	partition topicPartition
 	start     int64
 	session   *session
-	confirmed signal // committed has risen, or the assignment has ended.
+	changed   signal // Wakes its turn: committed has risen, or interrupted is set.
 
 	// A turn uses these for each record, without the lock.
 	processed   atomic.Int64
@@ -39,7 +39,7 @@ type assignment struct {
 func newAssignment(s *session, from *pb.PartitionAssignment) *assignment {
 	partition := topicPartition{from.Topic, from.Partition}
 	a := &assignment{
-		id: from.Id, partition: partition, start: from.Offset, session: s, confirmed: newSignal(),
+		id: from.Id, partition: partition, start: from.Offset, session: s, changed: newSignal(),
 		backlog: backlog{partition: partition, decodedUntil: from.Offset}, reported: from.Offset, committed: from.Offset,
 	}
 	a.processed.Store(from.Offset)

@@ -71,6 +71,7 @@ func TestWithASecureCluster(t *testing.T) {
 	cluster := tidemilltest.Start(t, "--secure")
 	for name, test := range map[string]func(*testing.T, *tidemill.Client){
 		"a stopped consumer continues at the next record": stopAndContinue,
+		"a received tombstone is published as one":        forwardedTombstone,
 		"an invalid record fails alone":                   invalidRecord,
 		"a failed record is retried, skipped or stops":    failingHandler,
 		"a FIFO key keeps its order after a failure":      fifoWorker,
@@ -323,4 +324,25 @@ func largeRequests(t *testing.T, client *tidemill.Client) {
 			t.Errorf("record %d: %+v, %v", i, position, err)
 		}
 	}
+}
+
+func forwardedTombstone(t *testing.T, client *tidemill.Client) {
+	ctx, _ := limited(t)
+	check(t, client.CreateTopic(ctx, "table", tidemill.TopicConfig{Settings: map[string]string{"cleanup.policy": "compact"}}))
+	publish := func(key, value []byte) {
+		_, err := client.Publish(ctx, "table", tidemill.Record{Key: key, Value: value})
+		check(t, err)
+	}
+	publish([]byte("k"), nil)
+	publish([]byte("k"), []byte{})
+	for record, err := range client.Read(ctx, "table", tidemill.ReadConfig{UntilEnd: true}) {
+		check(t, err)
+		publish(record.Key, record.Value)
+	}
+	var tombstones []string
+	for record, err := range client.Read(ctx, "table", tidemill.ReadConfig{UntilEnd: true}) {
+		check(t, err)
+		tombstones = append(tombstones, strconv.FormatBool(record.Value == nil))
+	}
+	equal(t, tombstones, []string{"true", "false", "true", "false"})
 }

@@ -45,6 +45,76 @@ func TestAFailingPartitionBacksOffOnTheBrokerAndHoldsUpNoOther(t *testing.T) {
 	expectEqual(t, "counters", c.Counters(), Counters{Handled: 3, HandlerFailures: backOffFrom})
 }
 
+func TestOnErrorSeesAllAttemptsAtARecordBeforeAnyOther(t *testing.T) {
+	c := startConsuming(t, ConsumeConfig{OnError: func(ConsumedRecord, error) Action { return Retry }})
+	c.assign(0, 1)
+	c.deliver(delivery(100, 0, 0, 1), delivery(101, 0, 0, 1))
+	for range backOffFrom {
+		c.expectCall(0, 0) <- errBad
+	}
+	c.await(100, func(u *pb.PartitionUpdate) bool { return u.Failing })
+	c.expectCall(0, 0) <- nil
+	c.expectCall(1, 0) <- nil
+	c.finish()
+}
+
+func TestARecordThatIsRetriedFirstGivesWayToARevocationAPauseAndAStop(t *testing.T) {
+	t.Parallel()
+	s := script{}
+	streams := serveStreams(t, s)
+	client, _ := s.connect(t, Config{})
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	config := ConsumeConfig{Topics: []string{"t"}, Group: "g", OnError: func(ConsumedRecord, error) Action { return Retry }}
+	go func() {
+		ended <- client.Consume(ctx, config, func(context.Context, ConsumedRecord) error { return errBad })
+	}()
+	stream, failing := next(t, streams), func(u *pb.PartitionUpdate) bool { return u.Failing }
+	stream.assign(0, 1, 2, 3)
+	stream.deliver(delivery(100, 0, 0, 1), delivery(101, 0, 0, 1), delivery(102, 0, 0, 1), delivery(103, 0, 0, 1))
+	stream.await(100, failing)
+	for _, id := range []uint64{103, 100} {
+		stream.responses <- &pb.ConsumeStreamResponse{Revoked: []uint64{id}}
+		stream.expectAction(id, "RELEASE", 0)
+	}
+	stream.await(101, failing)
+	client.Pause("g", "t", 1)
+	stream.expectAction(101, "PAUSE", 0)
+	stream.await(102, failing)
+	stop()
+	expectEqual(t, "the last progress", stream.endAfterClient(io.EOF), map[uint64]int64{})
+	expectEqual(t, "the error", next(t, ended), nil)
+}
+
+func TestOtherPartitionsContinueBesideOnErrorWithANewerOption(t *testing.T) {
+	c := startConsuming(t, ConsumeConfig{Concurrency: 1, OnError: func(ConsumedRecord, error) Action { return Retry }})
+	c.assign(0, 1)
+	c.deliver(delivery(100, 0, 0, 1), delivery(101, 0, 0, 1))
+	c.expectCall(0, 0) <- errBad
+	other := c.expectCall(1, 0)
+	c.stop()
+	other <- nil
+	expectEqual(t, "the last progress", c.finish(), map[uint64]int64{101: 1})
+}
+
+func TestOnFailureGetsTheAttemptsOfEachRecordWhileOthersContinue(t *testing.T) {
+	var attempts []int
+	c := startConsuming(t, ConsumeConfig{OnFailure: func(_ ConsumedRecord, _ error, attempt int) Action {
+		attempts = append(attempts, attempt)
+		return []Action{1: Retry, 2: Skip}[attempt]
+	}})
+	c.assign(0, 1)
+	c.deliver(delivery(100, 0, 0, 2), delivery(101, 0, 0, 1))
+	c.expectCall(0, 0) <- errBad
+	c.expectCall(1, 0) <- nil
+	for _, offset := range []int64{0, 1, 1} {
+		c.expectCall(0, offset) <- errBad
+	}
+	c.expectProgress(100, 2)
+	c.finish()
+	expectEqual(t, "attempts", attempts, []int{1, 2, 1, 2})
+}
+
 func TestARevocationWaitsOnlyForItsOwnHandler(t *testing.T) {
 	c := startConsuming(t, ConsumeConfig{Concurrency: 2})
 	c.assign(0, 1, 2)
@@ -254,6 +324,9 @@ func TestInvalidOptionsAreRefusedByName(t *testing.T) {
 			single(ConsumeConfig{Concurrency: -1}), single(ConsumeConfig{Concurrency: 10_001}),
 			client.Transform(ctx, "id", complete(ConsumeConfig{Concurrency: 2}), nil),
 		},
+		"OnFailure": {single(ConsumeConfig{
+			OnError: func(ConsumedRecord, error) Action { return Retry }, OnFailure: func(ConsumedRecord, error, int) Action { return Retry },
+		})},
 		"BatchSize":       {single(ConsumeConfig{BatchSize: 1}), lists(ConsumeConfig{BatchSize: 100_001})},
 		"BatchWait":       {single(ConsumeConfig{BatchWait: -1}), lists(ConsumeConfig{BatchWait: time.Hour})},
 		"MaxAttempts":     {single(ConsumeConfig{MaxAttempts: 1}), single(ConsumeConfig{MaxAttempts: -1, DeadLetterTopic: "d"})},

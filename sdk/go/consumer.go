@@ -37,6 +37,8 @@ type consumer struct {
 	config   ConsumeConfig   // With its defaults.
 	detached context.Context // Has the caller's values, and ends only at the time limit of closing.
 	streams  reopener
+	// A record that has failed is retried before any other.
+	retriesFirst bool
 
 	warnOfConcurrency, warnOfPause sync.Once
 }
@@ -46,6 +48,8 @@ func (c *Client) newConsumer(ctx context.Context, config ConsumeConfig, h handle
 		handlers: h, notifier: notifier{c.log, config.OnGap, config.OnUnreadable},
 		client: c, config: config.withDefaults(), detached: c.detach(ctx),
 		streams: reopener{client: c, what: "consume as " + config.Group, waitForCreation: config.WaitForCreation},
+
+		retriesFirst: h.list == nil && config.mayCountFailures(),
 	}
 }
 
@@ -162,15 +166,15 @@ func (c *consumer) decide(records []ConsumedRecord, history *failureHistory, err
 			return stepSplit
 		}
 	}
-	action := Retry
-	if c.config.OnError != nil {
-		action = c.config.OnError(first, err)
-	}
 	if failed.offset != first.Offset {
 		*failed = failedRecord{offset: first.Offset}
 	}
 	failed.attempts++
 	failed.failures++
+	action := Retry
+	if c.config.OnFailure != nil {
+		action = c.config.OnFailure(first, err, failed.attempts)
+	}
 	next, text := stepRetry, "retrying: the handler failed"
 	switch {
 	case action == Stop:
@@ -181,7 +185,7 @@ func (c *consumer) decide(records []ConsumedRecord, history *failureHistory, err
 		failed.givenUp = err
 		return stepDeadLetter
 	}
-	if c.config.OnError == nil {
+	if c.config.OnFailure == nil {
 		c.warn(text, first, "error", err)
 	}
 	return next

@@ -105,8 +105,8 @@ func (d *dispatcher) reconcile(a *assignment) bool {
 	a.interrupted.Store(a.ended || a.revoked || a.paused)
 	occupant := d.busy[a.partition]
 	if occupant == a {
-		if a.ended {
-			a.confirmed.raise()
+		if a.interrupted.Load() {
+			a.changed.raise()
 		}
 		return false
 	}

@@ -185,7 +185,7 @@ func (d *dispatcher) apply(s *session, response *pb.ConsumeStreamResponse) (lost
 	for _, committed := range response.Committed {
 		change(committed.Assignment, func(a *assignment) {
 			a.committed = max(a.committed, committed.Offset)
-			a.confirmed.raise()
+			a.changed.raise()
 		})
 	}
 	for _, id := range response.Revoked {

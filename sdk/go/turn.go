@@ -39,6 +39,10 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		if err != nil {
 			d.reportFailure(a, next, err)
 		}
+		if next == stepRetry && d.retriesFirst {
+			d.awaitRetry(a, a.history.record.backoff.next(err))
+			continue
+		}
 		if next != stepAdvance {
 			return next, err
 		}
@@ -46,6 +50,19 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		a.markProcessed(b.position())
 		if d.list != nil || len(b.queue) < deliveries || overdue.Load() {
 			return stepAdvance, nil
+		}
+	}
+}
+
+// awaitRetry waits for a backoff, or until no call may follow it. It keeps the only runner, so no other record comes between the attempts.
+func (d *dispatcher) awaitRetry(a *assignment, delay time.Duration) {
+	for due := time.After(delay); !a.interrupted.Load(); {
+		select {
+		case <-a.changed:
+		case <-due:
+			return
+		case <-d.running.Done():
+			return
 		}
 	}
 }
@@ -60,7 +77,7 @@ func (d *dispatcher) commitFirst(a *assignment) bool {
 	a.session.commitNow = true
 	for a.committed < end && !a.ended {
 		d.mu.Unlock()
-		<-a.confirmed
+		<-a.changed
 		d.mu.Lock()
 	}
 	return a.committed >= end && d.detached.Err() == nil

@@ -49,6 +49,8 @@ func consumeConfig(args *arguments) tidemill.ConsumeConfig {
 	}
 	if args.Skip {
 		config.OnError = func(tidemill.ConsumedRecord, error) tidemill.Action { return tidemill.Skip }
+	} else if args.Retry {
+		config.OnError = func(tidemill.ConsumedRecord, error) tidemill.Action { return tidemill.Retry }
 	}
 	return config
 }

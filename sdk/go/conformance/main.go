@@ -25,7 +25,7 @@ type arguments struct {
 	Partition                  *uint32
 	Partitions                 uint32
 	Settings                   map[string]string
-	Skip, Reject               bool
+	Skip, Retry, Reject        bool
 	Concurrency, Records, Size int
 	DeliveryTimeoutMs          int64   `json:"delivery_timeout_ms"`
 	HandlerMs                  int64   `json:"handler_ms"`

@@ -75,6 +75,8 @@ final class Consuming {
             : ConsumeOptions.topics(arguments.texts("topics"));
     arguments.ifFlag(
         "skip", () -> options.onError((record, error, attempt) -> ConsumeOptions.Decision.SKIP));
+    arguments.ifFlag(
+        "retry", () -> options.onError((record, error, attempt) -> ConsumeOptions.Decision.RETRY));
     arguments.ifNumber("concurrency", options::concurrency);
     arguments.ifNumber("batch_size", options::batchSize);
     arguments.ifNumber("batch_wait_ms", ms -> options.batchWait(Duration.ofMillis(ms)));

@@ -175,7 +175,8 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
     topics = re.compile(arguments["pattern"]) if arguments.get("pattern") else arguments["topics"]
     options = given(arguments, "concurrency", "batch_size", "dead_letter_topic", "max_attempts", "name", "instance")
     options |= given(arguments, "at_most_once", "wait_for_creation")
-    options["on_error"] = lambda *_: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
+    if arguments.get("skip") or arguments.get("retry"):
+        options["on_error"] = lambda *_: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
     options["on_gap"] = report_gap
     if "batch_wait_ms" in arguments:
         options["batch_wait"] = arguments["batch_wait_ms"] / 1000

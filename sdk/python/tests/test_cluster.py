@@ -40,6 +40,14 @@ class BlockingTest(unittest.TestCase):
         self.client.consume(topic, group=f"{topic}-g", handler=keep, stop=stop, **options)
         return values
 
+    def test_a_received_tombstone_is_published_as_one(self):
+        self.client.create_topic("table", config={"cleanup.policy": "compact"})
+        for value in (None, b""):
+            self.client.publish("table", value, key=b"k")
+        for record in self.client.read("table", until_end=True):
+            self.client.publish("table", record.value, key=record.key)
+        self.assertEqual(self.take("table", 4), [None, b""] * 2)
+
     def test_an_invalid_record_fails_alone(self):
         self.client.create_topic("compacted", config={"cleanup.policy": "compact"})
         keys = [b"a", b"b", None, b"c", b""]

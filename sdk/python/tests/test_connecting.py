@@ -70,7 +70,7 @@ class ConnectingTest(unittest.TestCase):
         with self.assertRaisesRegex(grpc.RpcError, "CERTIFICATE_VERIFY_FAILED"):
             status(self.connect(tls_server_name="other.invalid"))
 
-    def test_broken_files_are_an_error_at_first_and_a_warning_later(self):
+    def test_broken_files_keep_their_last_valid_contents(self):
         files = {name: Path(shutil.copy(self.cluster.options[name], self.folder)) for name in ("ca_file", "token_file")}
         client = self.connect(**files)
         files["ca_file"].write_text("half a certificate")
@@ -78,8 +78,28 @@ class ConnectingTest(unittest.TestCase):
         with self.assertLogs("tidemill") as logs:
             self.assertTrue(status(client).members)
         self.assertRegex("".join(logs.output), "last valid CA.*last valid token")
-        self.assertRaisesRegex(ValueError, "ca_file", self.connect, ca_file=files["ca_file"])
         self.assertRaises(OSError, self.connect, token_file=files["token_file"])
+
+    def test_an_invalid_ca_fails_requests_until_it_has_one_valid_certificate(self):
+        ca, valid = self.folder / "ca", Path(self.cluster.options["ca_file"]).read_text()
+        damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+        for before, after in [("", valid + damaged), (damaged, valid.replace("CERTIFICATE", "TRUSTED CERTIFICATE"))]:
+            ca.write_text(before)
+            # The public CAs would accept this broker.
+            with mock.patch.dict(os.environ, GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=str(self.cluster.options["ca_file"])):
+                with self.assertLogs("tidemill") as logs:
+                    client = self.connect(ca_file=ca)
+                self.assertIn("invalid ca_file", logs.output[0])
+                self.assertRaisesRegex(grpc.RpcError, "CERTIFICATE_VERIFY_FAILED", status, client)
+            ca.write_text(after)
+            self.assertTrue(status(client, wait_for_ready=True).members)
+
+    def test_an_invalid_certificate_fails_requests_although_there_is_a_token(self):
+        (invalid := self.folder / "cert").write_text("invalid")
+        with self.assertLogs("tidemill") as logs:
+            client = self.connect(cert_file=invalid, key_file=invalid)
+        self.assertIn("invalid cert_file", logs.output[0])
+        self.assertRaises(grpc.RpcError, status, client)
 
     def test_a_refused_token_is_retried_only_after_it_has_worked_and_not_for_ever(self):
         token = self.folder / "token"

@@ -72,6 +72,49 @@ class ConsumingTest(FakeTest):
         self.stop(stream)
         self.assertEqual(self.client.counters()[2:4], (2, 6))
 
+    def test_on_error_sees_all_attempts_at_a_record_before_any_other(self):
+        actions = iter([None] * 5 + [tidemill.Action.SKIP] * 2)
+        stream = self.start(on_error=lambda *_: next(actions), instance="pod-0")
+        stream.send(assigned=assigned(1, 2), deliveries=[delivery(1, 0, b"bad"), delivery(2, 0, b"reject", b"b")])
+        self.assertTrue(stream.update(1, failing=True).error)
+        self.expect(*[b"bad"] * 6, b"reject", b"b")
+        self.assertEqual(self.stop(stream), {1: 1, 2: 2})
+        self.assertEqual({update.action for update in stream.updates}, {0})
+
+    def test_a_record_that_is_retried_first_gives_way_to_a_revocation_a_pause_and_a_stop(self):
+        failed = queue.SimpleQueue()
+        stream = self.start(on_error=lambda _, record: failed.put(record.partition))
+        stream.send(assigned=assigned(1, 2, 3, 4), deliveries=[delivery(n, 0, b"bad") for n in (1, 2, 3, 4)])
+        self.assertEqual(failed.get(timeout=TIMEOUT), 1)
+        stream.send(revoked=[4])
+        stream.update(4, action=RELEASE)
+        stream.send(revoked=[1])
+        stream.update(1, action=RELEASE)
+        stream.update(2, failing=True)
+        self.client.pause("g", "t", 2)
+        stream.update(2, action=PAUSE)
+        stream.update(3, failing=True)
+        self.assertEqual(self.stop(stream), {})
+
+    def test_other_partitions_continue_beside_on_error_with_a_newer_option(self):
+        stream = self.start(on_error=lambda *_: None, concurrency=1)
+        stream.send(assigned=assigned(1, 2), deliveries=[delivery(1, 0, b"bad"), delivery(2, 0, b"b")])
+        stream.update(2, processed=1)
+        self.stop(stream)
+
+    def test_on_failure_gets_the_attempts_of_each_record_while_others_continue(self):
+        attempts = {1: [], 2: []}
+
+        def on_failure(_error, record, attempt):
+            attempts[record.partition].append(attempt)
+            return tidemill.Action.SKIP if (record.partition, attempt) == (2, 2) else None
+
+        stream = self.start(on_failure=on_failure)
+        stream.send(assigned=assigned(1, 2), deliveries=[delivery(1, 0, b"bad"), delivery(2, 0, b"bad", b"bad")])
+        stream.update(2, processed=2)
+        self.stop(stream)
+        self.assertEqual(attempts, {1: list(range(1, len(attempts[1]) + 1)), 2: [1, 2, 1, 2]})
+
     def test_a_revocation_waits_only_for_its_own_handler(self):
         stream = self.start(concurrency=2)
         stream.send(assigned=assigned(1, 2), deliveries=[delivery(1, 0, b"a", b"block", b"dropped")])
@@ -265,6 +308,7 @@ class ConsumingTest(FakeTest):
         consume, batches = self.client.consume, self.client.consume_batches
         for method, options, text in [
             (consume, {"concurrency": 0}, "invalid concurrency 0: it must be 1 to 10000"),
+            (consume, {"on_error": print, "on_failure": print}, "either on_error or on_failure"),
             (consume, {"batch_wait": 1}, "batch_wait needs a handler of lists"),
             (consume, {"max_attempts": 3}, "max_attempts needs a dead_letter_topic"),
             (consume, {"dead_letter_topic": "d", "at_most_once": True}, "at_most_once cannot have"),

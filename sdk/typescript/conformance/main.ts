@@ -26,6 +26,7 @@ interface Arguments {
   fail_value?: string;
   fail_times?: number;
   skip?: boolean;
+  retry?: boolean;
   reject?: boolean;
   concurrency?: number;
   lease_ms?: number;
@@ -177,7 +178,7 @@ async function consume(client: Client): Promise<void> {
     atMostOnce: args.at_most_once,
     waitForCreation,
     signal,
-    onError: args.skip ? () => "skip" as const : undefined,
+    onError: args.skip || args.retry ? () => (args.skip ? ("skip" as const) : ("retry" as const)) : undefined,
     onGap,
   };
   let running = 0;

@@ -43,6 +43,8 @@ export class Assignment implements Task {
   /** The records before this offset were in a list that failed, so each gets a list of its own. */
   private singlyUntil = 0n;
   private backoffTimer: NodeJS.Timeout | undefined;
+  /** Ends a backoff that is part of a turn. */
+  private interruption: AbortController | undefined;
   private listTimer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -113,6 +115,7 @@ export class Assignment implements Task {
 
   /** Acts on the current state. While a turn runs, that is left to its end. */
   private step(): void {
+    if (!this.mayCall()) this.interruption?.abort();
     if (this.running) return;
     clearTimeout(this.listTimer);
     if (this.ended) this.backlog.clear();
@@ -168,7 +171,10 @@ export class Assignment implements Task {
         const result = list ? handleList(list) : each?.(pending.record);
         if (isThenable(result)) await result;
       } catch (error) {
-        return connection.abandoned.aborted ? undefined : this.failed(error, pending, count);
+        const stuck = connection.abandoned.aborted ? undefined : await this.failed(error, pending, count);
+        if (!stuck || !settings.retriesFirst) return stuck;
+        await this.awaitRetry(stuck.retry);
+        continue;
       }
       connection.counters.handled += count;
       if (!settings.atMostOnce) this.advance(count);
@@ -177,6 +183,14 @@ export class Assignment implements Task {
       if (pacer.isDue(now)) await pacer.pause();
     }
     return undefined;
+  }
+
+  /** Keeps the only handler during a backoff, so that no other record comes between the attempts. */
+  private async awaitRetry({ backoff }: Retry): Promise<void> {
+    if (!this.mayCall()) return;
+    this.interruption = new AbortController();
+    await backoff.wait(0, this.interruption.signal, this.context.stopping);
+    this.interruption = undefined;
   }
 
   /** Opens the deliveries that the turn needs. Returns the number of records for each call, or 0 if none is due. */

@@ -85,15 +85,18 @@ export class Client {
 
   /**
    * Writes a record, and resolves when it is durable. Retries write no duplicates. The error's `outcome` tells whether
-   * a failed record may have been written. A value of `null` deletes the key in a compacted topic.
+   * a failed record may have been written. A value of `null` deletes the key in a compacted topic, and so does
+   * `undefined`, which is the value of a tombstone that was received.
    *
    * Calls that do not wait for each other share requests and keep their order. Such a caller must handle each promise,
    * and await {@link waitForRoom} to bound its memory.
    */
-  publish(topic: string, value: Data | null, options: PublishOptions = {}): Promise<Published> {
+  publish(topic: string, value: Data | null | undefined, options: PublishOptions = {}): Promise<Published> {
     return this.write(() => {
       const partition = integer("partition", options.partition, 0, 2 ** 32 - 1);
       const record = checkRecord(value, options, this.connection.settings.traceparent);
+      if (value === undefined && record.key === undefined)
+        this.connection.warnOnce("a record has no key and the value undefined, so it is stored without a value");
       return this.producer.publish(topic, partition, record, options.signal);
     });
   }
@@ -111,11 +114,11 @@ export class Client {
    * It rejects if {@link close} reaches its time limit meanwhile.
    */
   waitForRoom(destination?: Destination): Promise<void> {
-    try {
-      return this.producer.room.wait(destination === undefined ? undefined : nameOf(destination));
-    } catch (error) {
-      return Promise.reject(TidemillError.from(error));
-    }
+    const name: string | undefined = destination && nameOf(destination);
+    // As a callback, the bound method can get any argument.
+    if (destination && name === undefined)
+      this.connection.warnOnce("ignoring the argument of waitForRoom: use { topic: NAME } or { queue: NAME }");
+    return this.producer.room.wait(name);
   }
 
   /** Resolves when all earlier calls of {@link publish} and {@link send} have settled. Each reports its own failure. */
@@ -125,8 +128,8 @@ export class Client {
 
   /**
    * Calls the handler for each record, in order per partition, and commits after it. Delivery is at least once, and a
-   * partition that retries holds up no other. It resolves after the signal or {@link close} has stopped it, and rejects
-   * if a retry cannot help.
+   * partition that retries holds up no other, except as `onError` describes. It resolves after the signal or
+   * {@link close} has stopped it, and rejects if a retry cannot help.
    */
   consume(topics: Topics, options: ConsumeOptions, handler: RecordHandler): Promise<void> {
     return this.runConsumer(topics, options, { each: handler });

@@ -1,3 +1,4 @@
+import type { Connection } from "./connection.js";
 import { integer, invalid, nonEmpty } from "./errors.js";
 import type { StartAt } from "./gen/tidemill/v1/group.js";
 import { ConsumeRequest } from "./gen/tidemill/v1/messages.js";
@@ -40,6 +41,9 @@ export interface GroupOptions extends NoticeOptions {
   /**
    * Called for each failure of the handler for a single record. Attempts count from 1 for each record and assignment.
    * After `retry`, the record can still become a dead letter. Default: warn and retry.
+   *
+   * With a callback, `consume` retries a record before any other. Other partitions continue instead if `concurrency`,
+   * `deadLetterTopic`, `name`, `instance` or `waitForCreation` is set.
    */
   onError?: (error: unknown, record: ConsumedRecord, attempt: number) => ErrorAction | Promise<ErrorAction>;
 }
@@ -72,6 +76,8 @@ export interface ConsumerSettings {
   deadLetterTopic: string | undefined;
   maxAttempts: number;
   atMostOnce: boolean;
+  /** Whether a record that has failed is retried before any other. */
+  retriesFirst: boolean;
 }
 
 /** Checks the arguments that all members have, and builds their request. */
@@ -100,24 +106,40 @@ export function toStartAt(start: unknown): StartAt {
   throw invalid('invalid start: use "earliest", "latest" or a Date');
 }
 
-export function toConsumerSettings(options: ConsumeOptions, lists: boolean): ConsumerSettings {
+export function toConsumerSettings(connection: Connection, options: ConsumeOptions, lists: boolean): ConsumerSettings {
   const { deadLetterTopic, atMostOnce } = options;
-  if (!lists) refuseOptions(options, ["batchSize", "batchWaitMs"], "use it only with consumeBatches");
-  if (deadLetterTopic === undefined) refuseOptions(options, ["maxAttempts"], "use it only with deadLetterTopic");
-  else nonEmpty("deadLetterTopic", deadLetterTopic);
-  if (atMostOnce) refuseOptions(options, ["deadLetterTopic"], "it cannot be combined with atMostOnce");
+  const hasDeadLetters = deadLetterTopic !== undefined;
+  if (!lists) ignoreOptions(connection, options, ["batchSize", "batchWaitMs"], "only consumeBatches uses it");
+  if (hasDeadLetters) nonEmpty("deadLetterTopic", deadLetterTopic);
+  else ignoreOptions(connection, options, ["maxAttempts"], "it needs a deadLetterTopic");
+  if (atMostOnce && hasDeadLetters)
+    throw invalid("invalid option deadLetterTopic: it cannot be combined with atMostOnce");
   return {
     concurrency: integer("concurrency", options.concurrency ?? 1, 1, 10_000),
     batchSize: lists ? integer("batchSize", options.batchSize ?? 500, 1, 100_000) : 1,
-    batchWaitMs: integer("batchWaitMs", options.batchWaitMs ?? 100, 0, 60_000),
+    batchWaitMs: lists ? integer("batchWaitMs", options.batchWaitMs ?? 100, 0, 60_000) : 0,
     deadLetterTopic,
-    maxAttempts: integer("maxAttempts", options.maxAttempts ?? 5, 1, 2 ** 32 - 1),
+    maxAttempts: hasDeadLetters ? integer("maxAttempts", options.maxAttempts ?? 5, 1, 2 ** 32 - 1) : Infinity,
     atMostOnce: Boolean(atMostOnce),
+    retriesFirst: !lists && mayCountFailures(options),
   };
 }
 
-/** Throws if one of these options is set. */
-export function refuseOptions(options: ConsumeOptions, names: (keyof ConsumeOptions)[], advice: string): void {
-  const name = names.find((each) => options[each] !== undefined && options[each] !== false);
-  if (name) throw invalid(`invalid option ${name}: ${advice}`);
+/**
+ * Returns whether the program may be written for version 0.4.0, and so may take consecutive calls of `onError` for the
+ * attempts at one record.
+ */
+function mayCountFailures(options: ConsumeOptions): boolean {
+  const { onError, concurrency, deadLetterTopic, name, instance, waitForCreation } = options;
+  return Boolean(onError) && ![concurrency, deadLetterTopic, name, instance, waitForCreation].some(Boolean);
+}
+
+/** Warns of each of these options that is set. Version 0.4.0 accepted any property, so a program may have its own. */
+export function ignoreOptions(
+  connection: Connection,
+  options: ConsumeOptions,
+  names: (keyof ConsumeOptions)[],
+  reason: string,
+): void {
+  for (const name of names) if (options[name]) connection.warn(`ignoring the option ${name}, because ${reason}`);
 }

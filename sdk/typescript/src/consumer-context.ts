@@ -25,7 +25,6 @@ export class ConsumerContext {
   private readonly stopper = new AbortController();
   /** Aborted when no further handler may start. */
   readonly stopping: AbortSignal = this.stopper.signal;
-  private readonly warnings = new Set<string>();
 
   constructor(
     readonly connection: Connection,
@@ -35,7 +34,7 @@ export class ConsumerContext {
     readonly handler: Handler,
   ) {
     this.request = toConsumeRequest(topics, options);
-    this.settings = toConsumerSettings(options, handler.list !== undefined);
+    this.settings = toConsumerSettings(connection, options, handler.list !== undefined);
     this.policy = new FailurePolicy(connection, options, this.settings);
     for (const topic of this.request.topics) this.policy.checkTopic(topic);
     this.policy.checkPattern(this.request.pattern);
@@ -57,10 +56,5 @@ export class ConsumerContext {
 
   isPaused(place: Place): boolean {
     return this.pauses.has(this.request.group, place);
-  }
-
-  warnOnce(message: string): void {
-    if (!this.warnings.has(message)) this.connection.warn(message);
-    this.warnings.add(message);
   }
 }

@@ -73,9 +73,6 @@ export interface CheckedRecord {
 }
 
 export function checkRecord(value: Data | null | undefined, fields: RecordFields, tracer: Tracer): CheckedRecord {
-  if (value === undefined) {
-    throw invalid("invalid value undefined: use a string, a Buffer or a Uint8Array, or null to delete the key");
-  }
   const timestampMs = integer("timestampMs", Number(fields.timestampMs ?? 0), 0, Number.MAX_SAFE_INTEGER);
   const key = checkData("key", fields.key);
   const headers = toHeaders(fields, tracer);

@@ -1,4 +1,4 @@
-import { invalid, type TidemillError } from "./errors.js";
+import type { TidemillError } from "./errors.js";
 
 const MAX_HELD_BYTES = 32 << 20;
 /** A topic or queue that holds less than this may exceed the limit, so that a full one does not stop the others. */
@@ -14,12 +14,14 @@ interface Waiter {
   promise: Promise<void>;
 }
 
-/** Checks a destination, and returns its name for {@link Room}. */
-export function nameOf(destination: unknown): string {
+/** Returns a destination's name for {@link Room}, or undefined for anything else. */
+export function nameOf(destination: Destination): string;
+export function nameOf(destination: unknown): string | undefined;
+export function nameOf(destination: unknown): string | undefined {
   const { topic, queue } = Object(destination) as Record<string, unknown>;
   if (typeof topic === "string" && queue === undefined) return `topic ${topic}`;
   if (typeof queue === "string" && topic === undefined) return `queue ${queue}`;
-  throw invalid("invalid destination: use { topic: NAME } or { queue: NAME }");
+  return undefined;
 }
 
 /** The bytes that the lanes hold, and the callers that wait to add more. */

@@ -23,7 +23,7 @@ export class TokenMember {
   constructor(private readonly context: ConsumerContext) {
     const { connection, request, settings, notices, stopping } = context;
     if (settings.concurrency > 1)
-      context.warnOnce("concurrency is ignored: it needs brokers of version 0.5.0 or later");
+      context.connection.warnOnce("concurrency is ignored: it needs brokers of version 0.5.0 or later");
     this.feed = new Feed(connection, { ...request, maxRecords: settings.atMostOnce ? 1 : 0 }, notices, stopping);
   }
 
@@ -133,7 +133,7 @@ export class TokenMember {
   };
 
   private async waitWhilePaused(place: Place): Promise<void> {
-    this.context.warnOnce("a paused partition holds up all others on a broker before version 0.5.0");
+    this.context.connection.warnOnce("a paused partition holds up all others on a broker before version 0.5.0");
     await this.commitWhileOpen();
     await this.feed.waitWhile(() => this.context.isPaused(place));
   }

@@ -1,5 +1,5 @@
 import type { Connection, Limits } from "./connection.js";
-import { refuseOptions, toConsumeRequest, type GroupOptions, type Topics } from "./consume-options.js";
+import { ignoreOptions, toConsumeRequest, type GroupOptions, type Topics } from "./consume-options.js";
 import { describe, invalid, TidemillError } from "./errors.js";
 import { FailurePolicy } from "./failures.js";
 import { Feed } from "./feed.js";
@@ -60,7 +60,8 @@ export class Transformer {
     const { connection, options, stop } = this;
     if (!options.transactionalId) throw invalid("transactionalId is required");
     const request = toConsumeRequest(topics, options);
-    refuseOptions(
+    ignoreOptions(
+      connection,
       options,
       ["concurrency", "batchSize", "batchWaitMs", "deadLetterTopic", "maxAttempts", "atMostOnce"],
       "transform does not support it",
@@ -128,7 +129,7 @@ export class Transformer {
       const tracer = (): string | undefined => input.traceparent ?? this.connection.settings.traceparent?.();
       // Convert all outputs first, so that an invalid one leaves nothing behind for the retry.
       const converted = (await this.transformation(input)).map(
-        (output) => [output.topic, toRecord(output.value ?? null, output, tracer)] as const,
+        (output) => [output.topic, toRecord(output.value, output, tracer)] as const,
       );
       for (const [topic, record] of converted) {
         if (!outputs.has(topic)) outputs.set(topic, []);

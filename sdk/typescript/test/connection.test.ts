@@ -34,6 +34,18 @@ test("a stub survives a new CA, and an invalid file keeps the last valid one", L
   assert.match(warnings.join(), /using the previous CA/);
 });
 
+test("an invalid CA file fails requests until it is replaced", LIMITED, async (t) => {
+  const [caFile, own] = [join(temporaryFolder(t), "ca.crt"), certificate(t, "broker")];
+  const { port } = await serve(t, {}, { credentials: ServerCredentials.createSsl(null, [own]) });
+  writeFileSync(caFile, "");
+  const { client, warnings } = open(t, port, { caFile });
+  assert.match(warnings[0] ?? "", /requests will fail .*invalid caFile/);
+  const stub = client.stub(MessagesClient);
+  assert.notEqual(await commit(stub), null);
+  writeFileSync(caFile, own.cert_chain);
+  assert.equal(await commit(stub), null);
+});
+
 test("a refused credential is retried only if it is in a file and has worked", LIMITED, async (t) => {
   const folder = temporaryFolder(t);
   const [caFile, tokenFile, own] = [join(folder, "ca.crt"), join(folder, "token"), certificate(t, "broker")];

@@ -50,6 +50,50 @@ test("a failing partition holds up no other, and then waits on the broker", LIMI
   assert.deepEqual([memberName, instance, revokeTimeoutMs], ["pod-0", "pod-0", 300_000]);
 });
 
+test("onError sees all attempts at a record before any other", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const calls: string[] = [];
+  const onError = (_error: unknown, _record: unknown, attempt: number) => (attempt < 6 ? "retry" : "skip");
+  void client.consume("t", { group, onError }, (record) => {
+    calls.push(label(record));
+    assert.equal(record.partition, 1);
+  });
+  const session = await sessions.at(0);
+  session.send({ assigned: assigned(0, 1), deliveries: [delivery(0, 0, 1), delivery(1, 0, 1)] });
+  await Promise.all([session.update(0, { failing: true }), session.update(1, { processed: 1n })]);
+  assert.deepEqual(calls, [...Array<string>(6).fill("0/0"), "1/0"]);
+});
+
+test("a record that is retried first gives way to a revocation, a pause and a stop", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const consuming = client.consume("t", { group, onError: () => "retry" }, () => assert.fail("bad record"));
+  const session = await sessions.at(0);
+  session.send({ assigned: assigned(0, 1, 2, 3), deliveries: [0, 1, 2, 3].map((each) => delivery(each, 0, 1)) });
+  await session.update(0, { failing: true });
+  for (const partition of [3, 0]) {
+    session.send({ revoked: [BigInt(partition + 1)] });
+    await session.update(partition, { action: RELEASE });
+  }
+  await session.update(1, { failing: true });
+  client.pause(group, "t", 1);
+  await Promise.all([session.update(1, { action: PAUSE }), session.update(2, { failing: true })]);
+  await Promise.all([client.close(), consuming]);
+  assert.ok(session.updates.items.every(({ processed }) => processed === undefined));
+});
+
+test("options and arguments that have no effect are ignored with a warning", LIMITED, async (t) => {
+  const { client, sessions, warnings } = await openSessions(t);
+  const own = { group, batchSize: 0.5, maxAttempts: Infinity };
+  void client.consume("t", own, label);
+  const session = await sessions.at(0);
+  session.send({ assigned: assigned(0), deliveries: [delivery(0, 0, 1)] });
+  await session.update(0, { processed: 1n });
+  const stopped = { group, transactionalId: "x", signal: AbortSignal.abort(), ...{ concurrency: 2 } };
+  await client.transform("t", stopped, () => []);
+  await client.waitForRoom("t" as never);
+  assert.match(warnings.join(), /option batchSize.*option maxAttempts.*option concurrency.*argument of waitForRoom/);
+});
+
 test("1,000 partitions share the handlers, each in order, while one is stuck", LIMITED, async (t) => {
   const { client, sessions } = await openSessions(t);
   const partitions = Array.from({ length: 1000 }, (_, partition) => partition);

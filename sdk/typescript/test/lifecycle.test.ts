@@ -98,7 +98,7 @@ test("a wait for creation is not logged at each attempt, and can be stopped", LI
   assert.match(warnings.join(), /waiting for .*UNKNOWN_QUEUE/);
 });
 
-test("a record is copied, and only null is a tombstone", LIMITED, async (t) => {
+test("a record is copied, and null and undefined are tombstones", LIMITED, async (t) => {
   const requests: PublishRequest[] = [];
   const { port } = await serve(t, {
     publish: (call, respond) => {
@@ -106,15 +106,20 @@ test("a record is copied, and only null is a tombstone", LIMITED, async (t) => {
       confirm(call, respond);
     },
   });
-  const { client } = open(t, port);
+  const { client, warnings } = open(t, port);
   const [buffer, array] = [Buffer.from("a"), new Uint8Array([98])];
   const calls = [client.publish("t", buffer, { key: array, headers: { h: buffer } }), client.publish("t", null)];
   for (const bytes of [buffer, array]) bytes.fill(0);
-  const refused = { code: "INVALID_ARGUMENT", outcome: "not_written", message: /invalid value undefined.* null/ };
-  await Promise.all([...calls, assert.rejects(client.publish("t", undefined as never), refused)]);
-  const [first, second] = requests.flatMap(({ records }) => records);
+  await Promise.all([...calls, client.publish("t", undefined, { key: "k" })]);
+  assert.equal(warnings.length, 0);
+  await Promise.all([client.publish("t", undefined), client.publish("t", undefined)]);
+  assert.match(warnings.join("\n"), /^[^\n]*no key and the value undefined[^\n]*$/);
+  const [first, ...others] = requests.flatMap(({ records }) => records);
   assert.deepEqual([first?.value, first?.key, first?.headers[0]?.value].map(String), ["a", "b", "a"]);
-  assert.ok(second && second.value === undefined);
+  assert.deepEqual(
+    others.map(({ value }) => value),
+    [undefined, undefined, undefined, undefined],
+  );
 });
 
 test("an exit reports the records that were not confirmed", LIMITED, async (t) => {

@@ -113,12 +113,9 @@ test("an invalid option of a consumer, reader or worker is named", async () => {
   const [group, handler] = ["g", () => []];
   const calls: [Promise<void>, RegExp][] = [
     [client.consume("t", { group, concurrency: 0 }, handler), /concurrency 0: .* 1 to 10000/],
-    [client.consume("t", { group, batchSize: 2 }, handler), /batchSize: .*consumeBatches/],
-    [client.consume("t", { group, maxAttempts: 2 }, handler), /maxAttempts: .*deadLetterTopic/],
     [client.consume("t", { group, deadLetterTopic: "t" }, handler), /deadLetterTopic t: .*does not read/],
     [client.consume("t", { group, deadLetterTopic: "d", atMostOnce: true }, handler), /deadLetterTopic: .*atMostOnce/],
     [client.consumeBatches("t", { group, batchWaitMs: 60_001 }, handler), /batchWaitMs 60001: .* 0 to 60000/],
-    [client.transform("t", { group, transactionalId: "x", ...{ concurrency: 2 } }, handler), /concurrency: transform/],
     [client.work("q", { prefetch: -1 }, handler), /prefetch -1: .* 0 to 10000/],
   ];
   await Promise.all(calls.map(([call, message]) => assert.rejects(call, { code: "INVALID_ARGUMENT", message })));

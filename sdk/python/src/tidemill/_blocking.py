@@ -101,8 +101,8 @@ class Client:
 
         `topics` is a name, several names, or a compiled pattern that whole names must match. The handler runs in this
         thread, or with a `concurrency` above 1 in that many others. If it raises, it gets the same record again while
-        other partitions continue, unless `on_error` or a `dead_letter_topic` decides otherwise. Raises Error if no
-        retry can help, or if the last commit fails. See `help(tidemill.HandlerOptions)` for the options.
+        other partitions continue, unless `on_failure`, `on_error` or a `dead_letter_topic` decides otherwise. Raises
+        Error if no retry can help. See `help(tidemill.HandlerOptions)` for the options.
         """
         self._consume(topics, group, handler, dict(options), lists=False)
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Protocol, TypeAlias
 
 from ._connection import Connection
@@ -41,8 +42,14 @@ def _warn(error: Exception, text: str, *arguments: object) -> None:
         log.warning(text, *arguments, exc_info=error)
 
 
-def _log_failure(error: Exception, record: Record) -> None:
+def _log_failure(error: Exception, record: Record, _attempt: int) -> None:
     _warn(error, "the handler failed on %s/%d@%d", record.topic, record.partition, record.offset)
+
+
+def _without_attempt(
+    on_error: Callable[[Exception, Record], object], error: Exception, record: Record, _attempt: int
+) -> object:
+    return on_error(error, record)
 
 
 def log_gap(gap: Gap) -> None:
@@ -80,7 +87,8 @@ class Consumer:
         start: str | datetime = "earliest",
         instance: str = "",
         name: str = "",
-        on_error: Callable[[Exception, Record], object] = _log_failure,
+        on_error: Callable[[Exception, Record], object] | None = None,
+        on_failure: Callable[[Exception, Record, int], object] | None = None,
         on_gap: Callable[[Gap], object] = log_gap,
         on_unreadable: Callable[[Unreadable], object] = log_unreadable,
         wait_for_creation: bool = False,
@@ -88,10 +96,15 @@ class Consumer:
     ) -> None:
         if not group:
             raise ValueError("group must not be empty")
+        if on_error is not None:
+            if on_failure is not None:
+                raise ValueError("set either on_error or on_failure, not both")
+            on_failure = partial(_without_attempt, on_error)
+        self._on_failure = _log_failure if on_failure is None else on_failure
         self.connection, self.caller, self.stop, self.tally = connection, caller, stop, connection.tally
         self.handling, self.pauses = handling or Handling(), pauses or Pauses()
         self.reopening = Reopening(wait_for_creation, connection.tally)
-        self._on_error, self.on_gap, self.on_unreadable = on_error, on_gap, on_unreadable
+        self.on_gap, self.on_unreadable = on_gap, on_unreadable
         self.request = ConsumeRequest(
             group=group,
             start_at=start_at(start),
@@ -119,7 +132,7 @@ class Consumer:
         place = PartitionOffset(topic=record.topic, partition=record.partition, offset=record.offset)
         attempts.note(record.topic, record.partition, record.offset)
         self.tally.add("handler_failures")
-        action = await self.caller.call(self._on_error, error, record)
+        action = await self.caller.call(self._on_failure, error, record, attempts.count)
         if action is Action.STOP:
             raise error
         if action is Action.SKIP:

@@ -14,11 +14,12 @@ from ._settings import Settings
 
 # The kubelet can take a few minutes to replace the file of a credential that a rotation has revoked.
 ROTATION_TIME = 300.0
+_CERTIFICATE = re.compile(r"-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([^-]*)-----END")
 _GRPC_ROOTS = Path(grpc.__file__).parent / "_cython/_credentials/roots.pem"
 
 
 class Credentials:
-    """Keeps the last valid contents of each file. At the start there are none, so an invalid file raises an error."""
+    """Keeps the last valid contents of each file. Until the TLS files have had some, it trusts no server."""
 
     def __init__(self, settings: Settings) -> None:
         def absolute(name: str) -> Path | None:
@@ -33,9 +34,14 @@ class Credentials:
             self._token = _read_token(self._token_file)
         elif settings.token:
             self._token = _valid_token(settings.token, "token")
-        self._ca = _read_ca(self._ca_file) if self._ca_file else ""
+        self._ca = self._read_ca()
         self._identity = self._read_identity()
-        self._context = self._new_context() if settings.tls else None
+        self._distrusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._context = self._distrusting if settings.tls else None
+        try:
+            self._context = self._new_context() if settings.tls else None
+        except ValueError as error:
+            self._warn("certificate", error)
 
     def token(self) -> str:
         """Return the token for a request, or an empty string."""
@@ -52,9 +58,10 @@ class Credentials:
         if self._context is None:
             return None
         try:
-            if self._ca_file and (ca := _read_ca(self._ca_file, self._ca)) != self._ca:
+            if self._ca_file and (ca := self._read_ca()) != self._ca:
                 # The present context needs it too, in case the certificate's files cannot be loaded below.
-                self._context.load_verify_locations(cadata=ca)
+                if self._context is not self._distrusting:
+                    _load_ca(self._context, ca, self._ca_file)
                 self._ca, self._identity = ca, None
             self._problems.pop("CA", None)
         except (OSError, ValueError) as error:
@@ -78,11 +85,14 @@ class Credentials:
         from_file = self._token_file if self._token else self._identity_files
         return bool(from_file) and self._has_worked and now - self._refused_at < ROTATION_TIME
 
+    def _read_ca(self) -> str:
+        return self._ca_file.read_text("ascii", "ignore") if self._ca_file else ""
+
     def _read_identity(self) -> list[bytes] | None:
         return [path.read_bytes() for path in self._identity_files]
 
     def _new_context(self) -> ssl.SSLContext:
-        context = _trusting(self._ca)
+        context = _trusting(self._ca, self._ca_file)
         if self._identity_files:
             cert, key = self._identity_files
             try:
@@ -96,16 +106,19 @@ class Credentials:
     def _warn(self, kind: str, error: Exception) -> None:
         if self._problems.get(kind) != str(error):
             self._problems[kind] = str(error)
-            log.warning("using the last valid %s: %s", kind, error)
+            if kind != "token" and self._context is self._distrusting:
+                log.warning("requests will fail until the files are valid: %s", error)
+            else:
+                log.warning("using the last valid %s: %s", kind, error)
 
 
-def _trusting(ca: str) -> ssl.SSLContext:
-    """Return a context that trusts these certificates, or else the public CAs."""
+def _trusting(ca: str, path: Path | None) -> ssl.SSLContext:
+    """Return a context that trusts the certificates from a file, or without a file the public CAs."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"])
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    if ca:
-        context.load_verify_locations(cadata=ca)
+    if path:
+        _load_ca(context, ca, path)
     elif roots := os.environ.get("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"):
         context.load_verify_locations(roots)
     else:
@@ -115,14 +128,18 @@ def _trusting(ca: str) -> ssl.SSLContext:
     return context
 
 
-def _read_ca(path: Path, valid: str | None = None) -> str:
-    if (text := path.read_text("ascii", "ignore")) == valid:
-        return text
-    try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
-    except (ssl.SSLError, ValueError) as error:
-        raise ValueError(f"invalid ca_file {path}: expected PEM certificates ({error})") from None
-    return text
+def _load_ca(context: ssl.SSLContext, text: str, path: Path) -> None:
+    """Trust each valid certificate in a file's text. Loading them together would fail for one that is damaged."""
+    bodies, problems = _CERTIFICATE.findall(text), []
+    for body in bodies:
+        try:
+            context.load_verify_locations(cadata=f"{ssl.PEM_HEADER}{body}{ssl.PEM_FOOTER}")
+        except ssl.SSLError as error:
+            problems.append(str(error))
+    if len(problems) == len(bodies):
+        raise ValueError("; ".join([f"invalid ca_file {path}: expected PEM certificates", *problems[:1]]))
+    if problems:
+        log.warning("ignoring %d invalid certificates in %s: %s", len(problems), path, problems[0])
 
 
 def _read_token(path: Path) -> str:

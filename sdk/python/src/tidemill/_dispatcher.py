@@ -1,8 +1,7 @@
-"""Runs a consumer: it gives the partitions of each ConsumeStream their turns, independently of each other."""
+"""Runs a consumer: it gives the partitions of each ConsumeStream their turns."""
 
 import asyncio
 import time
-from collections import deque
 from collections.abc import Generator
 from functools import partial
 from itertools import islice
@@ -144,7 +143,10 @@ class _Dispatcher:
         place = assignment.topic, assignment.partition
         assignment.running, self._busy[place] = True, None
         try:
-            await self._handle(assignment)
+            until = time.monotonic() + TURN_TIME
+            while await self._handle(assignment, until):
+                # The turn keeps the only handler, so no other record comes between the attempts.
+                await assignment.halted.wait(assignment.attempts.backoff.next())
         finally:
             assignment.running, successor = False, self._busy.pop(place)
             assignment.settle(at_once=not self._handling.batch_size)
@@ -152,19 +154,21 @@ class _Dispatcher:
             if successor:
                 self._update(successor)
 
-    async def _handle(self, assignment: Assignment) -> None:
+    async def _handle(self, assignment: Assignment, until: float) -> bool:
+        """Make calls until one fails or the turn is over. Return whether the turn continues with a retry."""
         size = self._handling.batch_size
         while self._may_call(assignment) and (gap := assignment.decode(size or CHUNK, across_deliveries=size > 0)):
             await self._caller.call(self._consumer.on_gap, gap)
             assignment.gaps_until = gap.end
         if not (rows := assignment.rows) or not self._may_call(assignment):
-            return
+            return False
         count = self._list_size(assignment) if size else 1
         if not count:
-            return
+            return False
         if self._handling.at_most_once:
-            return await self._commit_and_call(assignment, list(islice(rows, count)))
-        calls = self._one_list(assignment, list(islice(rows, count))) if size else self._records(assignment, rows)
+            await self._commit_and_call(assignment, list(islice(rows, count)))
+            return False
+        calls = self._one_list(assignment, list(islice(rows, count))) if size else self._records(assignment, until)
         try:
             await self._caller.each(self._handler, calls)
         except Exception as error:
@@ -174,6 +178,7 @@ class _Dispatcher:
             assignment.note_failure(describe(error))
             assignment.singly_until = rows[count - 1][0] + 1
             self._consumer.note_failed_list(error, assignment.record(rows[0]), count)
+        return False
 
     def _list_size(self, assignment: Assignment) -> int:
         """Return the length of the next list, or 0 while it may still grow."""
@@ -191,11 +196,10 @@ class _Dispatcher:
         assignment.filling = self._loop.call_later(wait, end_wait)
         return 0
 
-    def _records(self, assignment: Assignment, rows: deque[Row]) -> Generator[Record, None, None]:
+    def _records(self, assignment: Assignment, until: float) -> Generator[Record, None, None]:
         """Yield the records of one turn. Each counts as processed when the next one is requested."""
         topic, partition, halted, stop = assignment.topic, assignment.partition, assignment.halted, self._stop
-        pauses, now, handled = self._pauses, time.monotonic, 0
-        until = now() + TURN_TIME
+        rows, pauses, now, handled = assignment.rows, self._pauses, time.monotonic, 0
         # This is `_may_call` and `to_record` without their calls, which would cost more than a simple handler.
         try:
             while rows and not (halted._set or stop._set or (pauses.topics and pauses.covers(topic, partition))):
@@ -224,13 +228,15 @@ class _Dispatcher:
             records = list(map(assignment.record, rows))
             await self._consumer.call_once(self._handler, records, lambda e: assignment.note_failure(describe(e)))
 
-    async def _recover(self, assignment: Assignment, row: Row, error: Exception) -> None:
-        """Act on the failure of one record."""
+    async def _recover(self, assignment: Assignment, row: Row, error: Exception) -> bool:
+        """Act on the failure of one record. Return whether its turn continues with a retry."""
         attempts = assignment.attempts
         assignment.note_failure(describe(error), row[0])
         verdict = await self._consumer.evaluate(error, assignment.record(row), attempts)
         if verdict is Action.SKIP:
             assignment.advance(row[0] + 1)
+        elif verdict is Action.RETRY and self._handling.retries_first:
+            return self._may_call(assignment)
         elif verdict is Action.RETRY:
             # A list that failed with only this record must not grow, or its attempts would not be counted.
             assignment.singly_until = max(assignment.singly_until, row[0] + 1)
@@ -238,6 +244,7 @@ class _Dispatcher:
             self._wait(assignment, partial(assignment.halted.wait, attempts.backoff.next()))
         elif isinstance(verdict, PublishDeadLetterRequest) and not assignment.ended:
             self._wait(assignment, partial(self._publish_letter, assignment, verdict))
+        return False
 
     def _wait(self, assignment: Assignment, job: Job) -> None:
         """Let the partition wait for a job that occupies no handler."""

@@ -107,8 +107,16 @@ class ConsumeOptions(_StreamOptions, total=False):
     """The member's name in the console and in `group describe`. The default is the instance, or else HOST-PID."""
     instance: str
     """A stable name, such as a StatefulSet pod's, with which the member keeps its partitions across a restart."""
+    on_failure: Callable[[Exception, Record, int], Action | Awaitable[Action | None] | None]
+    """Called after each failure of the handler, with the attempt's number from 1. None means RETRY.
+
+    The default logs the failure and retries. The numbers start again when the partition is assigned again.
+    """
     on_error: Callable[[Exception, Record], Action | Awaitable[Action | None] | None]
-    """Called after each failure of the handler. None means RETRY. The default logs the failure and retries."""
+    """Like `on_failure`, without the number. So that it can count, `consume` then retries a record before any other.
+
+    Other partitions continue instead if `concurrency`, `dead_letter_topic`, `name` or `wait_for_creation` is set.
+    """
     wait_for_creation: bool
     """Wait for a topic that does not exist, instead of failing."""
     stop: Stop

@@ -14,6 +14,9 @@ final class Calls {
   final long batchWaitMs;
   final boolean atMostOnce;
 
+  /** Whether a record that has failed is retried before any other. */
+  final boolean retriesFirst;
+
   /** Null without a dead-letter topic. */
   final DeadLetters deadLetters;
 
@@ -40,6 +43,7 @@ final class Calls {
     batchWaitMs = options.batchWaitMsOrDefault();
     maxAttempts = options.maxAttemptsOrDefault();
     atMostOnce = options.atMostOnce;
+    retriesFirst = lists == null && options.mayCountFailures();
     String topic = options.deadLetterTopic;
     deadLetters =
         topic == null ? null : new DeadLetters(services, options.request.getGroup(), topic);

@@ -104,7 +104,8 @@ public final class Client implements AutoCloseable {
 
   /**
    * Starts a consumer, which calls the handler for each partition's records in order and commits
-   * after it. If the handler throws, only that partition waits for the retry.
+   * after it. If the handler throws, only that partition waits for the retry, except as {@link
+   * ConsumeOptions#onError} describes.
    *
    * @throws IllegalArgumentException if the options contradict each other
    */

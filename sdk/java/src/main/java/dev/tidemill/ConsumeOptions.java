@@ -21,6 +21,7 @@ public final class ConsumeOptions {
   private static final int DEFAULT_BATCH_SIZE = 500;
   private static final long DEFAULT_BATCH_WAIT_MS = 100;
   private static final int DEFAULT_MAX_ATTEMPTS = 5;
+  private static final ErrorCallback LOG_AND_RETRY = ConsumeOptions::logAndRetry;
 
   final ConsumeRequest.Builder request =
       ConsumeRequest.newBuilder()
@@ -29,7 +30,7 @@ public final class ConsumeOptions {
           .setAllowRenewal(true)
           .setRevokeTimeoutMs(REVOKE_TIMEOUT_MS);
   boolean waitForCreation;
-  ErrorCallback onError = ConsumeOptions::logAndRetry;
+  ErrorCallback onError = LOG_AND_RETRY;
   Notices notices = Notices.LOGGED;
   boolean atMostOnce;
   // These are null until they are set.
@@ -144,7 +145,13 @@ public final class ConsumeOptions {
     return this;
   }
 
-  /** Sets what happens when the handler throws. By default it is logged and retried. */
+  /**
+   * Sets what happens when the handler throws. By default it is logged and retried.
+   *
+   * <p>With a callback, {@link Client#consume} retries a record before any other. Other partitions
+   * continue instead if {@link #concurrency}, {@link #deadLetterTopic}, {@link #name}, {@link
+   * #instance} or {@link #waitForCreation} is set.
+   */
   public ConsumeOptions onError(ErrorCallback callback) {
     onError = Objects.requireNonNull(callback, "callback");
     return this;
@@ -160,6 +167,20 @@ public final class ConsumeOptions {
   public ConsumeOptions onUnreadable(Consumer<ConsumeFailure> callback) {
     notices = new Notices(notices.onGap(), Objects.requireNonNull(callback, "callback"));
     return this;
+  }
+
+  /**
+   * Returns whether the program may be written for version 0.4.0, and so may take consecutive calls
+   * of its error callback for the attempts at one record.
+   */
+  boolean mayCountFailures() {
+    boolean hasNewer =
+        concurrency != null
+            || deadLetterTopic != null
+            || name != null
+            || !request.getInstance().isEmpty()
+            || waitForCreation;
+    return onError != LOG_AND_RETRY && !hasNewer;
   }
 
   int concurrencyOrDefault() {

@@ -27,14 +27,14 @@ public final class Message {
     this.value = value;
   }
 
-  /** Returns a message with this value. */
+  /** Returns a message with this value, or a {@link #tombstone} if it is null. */
   public static Message of(byte[] value) {
-    return new Message(ByteString.copyFrom(value));
+    return new Message(value == null ? null : ByteString.copyFrom(value));
   }
 
-  /** Returns a message whose value is this text in UTF-8. */
+  /** Returns a message with this text in UTF-8, or a {@link #tombstone} if it is null. */
   public static Message of(String value) {
-    return new Message(ByteString.copyFromUtf8(value));
+    return new Message(value == null ? null : ByteString.copyFromUtf8(value));
   }
 
   /** Returns a record without a value, which deletes its key in a compacted topic. */

@@ -57,12 +57,23 @@ final class Turns {
       backlog.open(calls.notices::gap);
     }
     Received record = backlog.first();
-    while (record != null && mayCall(assignment) && handle(assignment, record)) {
-      record = backlog.first();
-      if (end.passed()) {
+    while (record != null && mayCall(assignment)) {
+      if (handle(assignment, record)) {
+        record = backlog.first();
+        if (end.passed()) {
+          return;
+        }
+      } else if (calls.retriesFirst && !signal.cancelled()) {
+        awaitRetry(assignment);
+      } else {
         return;
       }
     }
+  }
+
+  /** Keeps the only handler during a backoff, so no other record comes between the attempts. */
+  private void awaitRetry(Assignment assignment) {
+    signal.await(assignment.retryAt.remainingMillis() + 1, () -> !mayCall(assignment));
   }
 
   private void handleList(Assignment assignment) {
@@ -185,9 +196,11 @@ final class Turns {
     assignment.advance();
   }
 
-  private static void scheduleRetry(Assignment assignment, long minDelayMs) {
+  private void scheduleRetry(Assignment assignment, long minDelayMs) {
     assignment.retryAt = Deadline.in(Math.max(minDelayMs, assignment.retry.backoff.next()));
-    assignment.backOff = assignment.retry.failures >= FAILURES_BEFORE_BACK_OFF;
+    // The partitions that wait for this record could fill the window, so that it never returned.
+    assignment.backOff =
+        !calls.retriesFirst && assignment.retry.failures >= FAILURES_BEFORE_BACK_OFF;
   }
 
   private void report(Assignment assignment, String error, long retryOffset) {

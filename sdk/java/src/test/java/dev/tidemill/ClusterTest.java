@@ -48,6 +48,20 @@ class ClusterTest {
   }
 
   @Test
+  void aReceivedTombstoneIsPublishedAsOne() throws InterruptedException {
+    client.createTopic("table", 1, Map.of("cleanup.policy", "compact"));
+    client.publish("table", Message.tombstone().key("k"));
+    Received received = first("table", "copier");
+    client.publish("table", Message.of(received.value()).key(received.key()));
+    client.publish("table", Message.of(received.text()).key(received.keyText()));
+    var records = new ArrayList<String>();
+    try (var reader = client.read(ReadOptions.topic("table").untilEnd())) {
+      reader.forEach(record -> records.add(record.keyText() + " " + (record.value() == null)));
+    }
+    assertEquals(List.of("k true", "k true", "k true"), records);
+  }
+
+  @Test
   void anInvalidRecordDoesNotFailItsNeighbours() throws InterruptedException {
     client.createTopic("compacted", 1, Map.of("cleanup.policy", "compact"));
     var results = new ArrayList<CompletableFuture<Written>>();

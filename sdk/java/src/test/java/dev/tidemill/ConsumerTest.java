@@ -85,6 +85,38 @@ class ConsumerTest {
   }
 
   @Test
+  void anErrorCallbackSeesAllAttemptsAtARecordBeforeAnyOther() throws Exception {
+    options.onError(
+        (record, error, attempt) ->
+            attempt < 6 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.SKIP);
+    client.consume(options, this::handle);
+    FakeStream stream = broker.streams.take().assign(2);
+    stream.deliver(0, 0, "bad");
+    stream.deliver(1, 0, "other");
+    stream.await(0, PartitionUpdate::getFailing);
+    expectCalls("bad", "bad", "bad", "bad", "bad", "bad", "other");
+  }
+
+  @Test
+  void aRecordThatIsRetriedFirstGivesWayToARevocationAPauseAndAStop() throws Exception {
+    Subscription consumer = client.consume(options, this::handle);
+    FakeStream stream = broker.streams.take().assign(4);
+    List.of(0, 1, 2, 3).forEach(partition -> stream.deliver(partition, 0, "bad"));
+    stream.await(0, PartitionUpdate::getFailing);
+    for (int partition : List.of(3, 0)) {
+      stream.revoke(partition);
+      stream.awaitAction(partition, PARTITION_ACTION_RELEASE);
+    }
+    stream.await(1, PartitionUpdate::getFailing);
+    client.pause("g", "t", 1);
+    stream.awaitAction(1, PARTITION_ACTION_PAUSE);
+    stream.await(2, PartitionUpdate::getFailing);
+    consumer.stop();
+    consumer.await();
+    assertEquals(0, client.counters().handled());
+  }
+
+  @Test
   void aRevocationWaitsOnlyForItsOwnHandler() throws Exception {
     client.consume(options.concurrency(3), this::handle);
     FakeStream stream = broker.streams.take().assign(3);
