@@ -224,6 +224,31 @@ def signals():
     signal.raise_signal(signal.SIGTERM)
 
 
+def an_earlier_handler_exits_only_outside_a_consumer():
+    finished = []
+
+    def handle(record):
+        signal.raise_signal(signal.SIGTERM)
+        finished.append(record.value)
+
+    async def main():
+        async with tidemill.aio.connect() as client:
+            client.stop_on_signals()
+            await client.consume("signalled", group="signalled-aio", handler=handle)
+
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+    with tidemill.connect() as client:
+        client.create_topic("signalled")
+        client.publish("signalled", b"a")
+        client.stop_on_signals()
+        client.consume("signalled", group="signalled", handler=handle, at_most_once=True)
+    asyncio.run(main())
+    print(finished, flush=True)
+    with tidemill.connect() as client:
+        client.stop_on_signals()
+        signal.raise_signal(signal.SIGTERM)
+
+
 def a_signal_limits_handlers_that_send_to_a_full_queue():
     """Without the limit, each send would take a day."""
     options, futures = {"close_timeout": 0.05, "delivery_timeout": 86_400}, []

@@ -220,6 +220,11 @@ class ConsumingTest(FakeTest):
         stream.end()
         self.assertEqual(self.consumer.exception(TIMEOUT).code, "INVALID_BATCH")
 
+    def test_the_group_and_the_instance_can_be_bytes(self):
+        self.threads.submit(self.client.consume, "t", group=b"g", instance=b"pod-0", handler=print)
+        request = self.broker.next("ConsumeStream").request.start.consume
+        self.assertEqual((request.group, request.instance, request.member_name), ("g", "pod-0", "pod-0"))
+
     def test_a_replaced_instance_stops(self):
         self.start(instance="pod-0").fail("FAILED_PRECONDITION", "FENCED_MEMBER")
         self.assertEqual(self.consumer.exception(TIMEOUT).code, "FENCED_MEMBER")

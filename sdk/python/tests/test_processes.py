@@ -49,6 +49,10 @@ class ProcessTest(unittest.TestCase):
         output, _ = run(PROGRAMS, "signals", status=-signal.SIGTERM)
         self.assertEqual(output, f"earlier {signal.SIGINT:d}\n")
 
+    def test_an_earlier_signal_handler_does_not_cut_a_consumers_handler_short(self):
+        output, _ = run(PROGRAMS, "an_earlier_handler_exits_only_outside_a_consumer", status=7)
+        self.assertEqual(output, "[b'a', b'a']\n")
+
     def test_the_close_timeout_runs_from_a_signal_or_an_interruption(self):
         run(PROGRAMS, "a_signal_limits_handlers_that_send_to_a_full_queue")
 

@@ -36,7 +36,7 @@ from ._results import BlockingResult, ThreadReporter
 from ._runtime import Runtime
 from ._signals import stop_on_signals
 from ._stop import Stop
-from ._threads import CallingThread, call_blocking
+from ._threads import CallingThread, call_blocking, is_serving
 from ._transform import Transformer
 from ._transport.blocking import Channel
 from ._worker import Worker
@@ -246,11 +246,12 @@ class Client:
         The `close_timeout` runs from the signal, for stopping and closing together. At the limit the client gives up
         as `close` does, consumers and workers return, and `close` raises the error.
 
-        A handler that was installed before, such as uvicorn's, gets both signals too. In a forked child that runs no
-        consumer or worker, the signals have their earlier effect.
+        A handler that was installed before, such as uvicorn's, gets both signals too. While the main thread runs a
+        consumer or worker, its SystemExit or KeyboardInterrupt at the first one is only logged. In a forked child that
+        runs no consumer or worker, the signals have their earlier effect.
         """
         self._cores.adopt()
-        stop_on_signals(self._cores.stop_at_signal, self._cores.wants_signals, signal.SIG_DFL)
+        stop_on_signals(self._cores.stop_at_signal, self._cores.wants_signals, is_serving, signal.SIG_DFL)
 
     def close(self, timeout: float | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.

@@ -109,12 +109,12 @@ class Consumer:
             group=group,
             start_at=start_at(start),
             instance=instance,
-            member_name=member_name(name or instance),
             revoke_timeout_ms=REVOKE_TIMEOUT_MS,
             report_revocations=True,
             report_failures=True,
             allow_renewal=True,
         )
+        self.request.member_name = member_name(name or self.request.instance)
         if not isinstance(topics, re.Pattern):
             self.request.topics.extend([topics] if isinstance(topics, str) else topics)
         elif topics.flags == re.compile(topics.pattern).flags:

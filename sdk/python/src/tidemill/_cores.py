@@ -55,8 +55,10 @@ class Cores:
         """Return this process's transport."""
         return self.get().connection.transport
 
-    def pauses(self, group: str) -> Pauses:
-        """Return the paused partitions of a group."""
+    def pauses(self, group: str | bytes) -> Pauses:
+        """Return the paused partitions of a group. Protobuf also accepts its name as bytes."""
+        if isinstance(group, bytes):
+            group = group.decode()
         if not isinstance(group, str) or not group:
             raise ValueError(f"invalid group {group!r}: it must be a name, and must not be empty")
         return self._pauses.setdefault(group, Pauses())
@@ -73,8 +75,12 @@ class Cores:
 
     def wants_signals(self) -> bool:
         """Return false in a child that has nothing to stop, because a pool ends its processes with SIGTERM."""
-        runtime = started()
-        return runtime is self._origin or (runtime in self._cores and self._cores[runtime].is_running())
+        return started() is self._origin or self.is_running()
+
+    def is_running(self) -> bool:
+        """Return whether this process has a consumer or worker, without starting anything."""
+        core = self._cores.get(started())
+        return core is not None and core.is_running()
 
     def adopt(self) -> None:
         """Make this process the one that wants signals."""

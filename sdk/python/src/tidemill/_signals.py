@@ -5,14 +5,19 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
+from ._retry import log
 
-def stop_on_signals(stop: Callable[[], None], applies: Callable[[], bool], second_interrupt: Any) -> None:
+
+def stop_on_signals(
+    stop: Callable[[], None], applies: Callable[[], bool], is_handling: Callable[[], bool], second_interrupt: Any
+) -> None:
     """Call `stop` at the first signal, if `applies` returns true then. Otherwise the signal has its earlier effect.
 
-    `second_interrupt` handles a second SIGINT, unless the application had a handler of its own.
+    While `is_handling` says that the main thread runs a consumer or worker, an earlier handler cannot exit at that
+    signal. `second_interrupt` handles a second SIGINT, unless the application had a handler of its own.
     """
     for number, second in ((signal.SIGTERM, signal.SIG_DFL), (signal.SIGINT, second_interrupt)):
-        signal.signal(number, _Handler(stop, applies, _earlier(number), second))
+        signal.signal(number, _Handler(stop, applies, is_handling, _earlier(number), second))
 
 
 def _earlier(number: int) -> Any:
@@ -24,8 +29,16 @@ def _earlier(number: int) -> Any:
 
 
 class _Handler:
-    def __init__(self, stop: Callable[[], None], applies: Callable[[], bool], earlier: Any, second: Any) -> None:
-        self._stop, self._applies, self._earlier, self._second = stop, applies, earlier, second
+    def __init__(
+        self,
+        stop: Callable[[], None],
+        applies: Callable[[], bool],
+        is_handling: Callable[[], bool],
+        earlier: Any,
+        second: Any,
+    ) -> None:
+        self._stop, self._applies, self._is_handling = stop, applies, is_handling
+        self._earlier, self._second = earlier, second
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
         chain = [self]
@@ -40,6 +53,12 @@ class _Handler:
         for stop in stops:
             stop()
         if is_custom:
-            earlier(number, frame)
+            try:
+                earlier(number, frame)
+            except (SystemExit, KeyboardInterrupt) as interruption:
+                # It would cut the running handler short, and so lose a record that is handled at most once.
+                if not (installed and stops and any(handler._is_handling() for handler in chain)):
+                    raise
+                log.warning("stopping in order, although an earlier signal handler raised %r", interruption)
         elif installed and not stops:
             signal.raise_signal(number)

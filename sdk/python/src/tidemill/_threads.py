@@ -5,6 +5,7 @@ import asyncio
 import concurrent.futures
 import inspect
 import queue
+import threading
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -13,6 +14,13 @@ from ._runtime import Runtime
 from ._stop import Stop
 
 T = TypeVar("T")
+
+_this_thread = threading.local()
+
+
+def is_serving() -> bool:
+    """Return whether this thread is in a blocking client's `consume`, `transform` or `work`."""
+    return getattr(_this_thread, "serving", False)
 
 
 def call_blocking(function: Callable[..., T], *arguments: Any) -> T:
@@ -86,6 +94,7 @@ class CallingThread(ThreadCaller):
         interrupted = Stop()
         done = self._runtime.submit(work(interrupted))
         done.add_done_callback(lambda _: self._jobs.put(None))
+        was_serving, _this_thread.serving = is_serving(), True
         try:
             while not done.done():
                 # A child that returns from the handler must leave the consumer to its parent.
@@ -103,6 +112,8 @@ class CallingThread(ThreadCaller):
             with suppress(concurrent.futures.CancelledError):
                 done.exception()
             raise
+        finally:
+            _this_thread.serving = was_serving
         done.result()
 
     def _abandon(self) -> None:

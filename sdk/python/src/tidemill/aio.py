@@ -200,7 +200,7 @@ class Client:
         def applies() -> bool:
             return cores.wants_signals() and not loop.is_closed()
 
-        stop_on_signals(cores.stop_at_signal, applies, signal.default_int_handler)
+        stop_on_signals(cores.stop_at_signal, applies, cores.is_running, signal.default_int_handler)
 
     async def close(self, timeout: float | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
