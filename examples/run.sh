@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Runs the examples against temporary clusters on free ports. README.md in this folder describes each check.
 #   examples/run.sh rust|python|go|java|node    the examples of one language
-#   examples/run.sh docs [PAGE...]              the code blocks of the README and the guides, and compose.yaml
+#   examples/run.sh docs [PAGE...]              the code blocks of the README and the manual, and compose.yaml
 #   examples/run.sh console|monitoring          the web console in Chromium; dashboards and alerts in Prometheus
 #   examples/run.sh nginx                       server-sent events and examples/http behind nginx
 #   examples/run.sh venv|vet|mypy FILE...       the Python environment and the linters; these need no cluster
-# TIDEMILL_BIN names the binary; the default is the debug build. This script never runs cargo.
+#   examples/run.sh first                       the README's first command and its quickstart, on the default ports
+# TIDEMILL_BIN names the binary; the default is the debug build. Only `first` runs cargo, and it ignores that variable.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -215,10 +216,10 @@ run_docs() {
     "$python" -m unittest discover --quiet --start-directory examples/check
     if (($# == 0)); then
         "$python" examples/check/compose.py "$tidemill"
-        # The guides in the order of the index, and then any that it lacks.
-        local guides
-        mapfile -t guides < <({ grep -o 'guides/[a-z-]*\.md' docs/README.md; (cd docs && ls guides/*.md); } | awk '!seen[$0]++')
-        set -- README.md docs/client.md examples/mirror-maker/README.md "${guides[@]/#/docs/}"
+        # The pages in the order of the table of contents, up to the reference.
+        local pages
+        mapfile -t pages < <(sed -n '/^# Reference$/q; s|.*](\(.*\))$|docs/\1|p' docs/SUMMARY.md)
+        set -- README.md examples/mirror-maker/README.md "${pages[@]}"
     fi
     "$python" examples/check/docs.py --tidemill "$tidemill" "$@"
 }
@@ -228,6 +229,9 @@ case ${1:-} in
     rust | python | go | java | node | docs | console | monitoring | nginx)
         require_binary "$tidemill"
         "run_$1" "${@:2}"
+        ;;
+    first)
+        python3 examples/check/first_command.py
         ;;
     venv)
         make_venv
@@ -246,6 +250,6 @@ case ${1:-} in
         go -C examples/go vet ./...
         ;;
     *)
-        fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|nginx|venv|mypy|vet"
+        fail "usage: examples/run.sh rust|python|go|java|node|docs|first|console|monitoring|nginx|venv|mypy|vet"
         ;;
 esac

@@ -13,6 +13,8 @@ from cluster import CheckError
 
 # Blocks in these languages are not code and need no marker.
 PROSE = {"text", "mermaid", "promql"}
+# The markers of blocks that need Kubernetes or several machines, each with the language that it allows.
+UNCHECKED = {"fragment": "yaml", "not run: deployment": "sh"}
 # The commands that a block may contain without being run.
 NOT_RUN = re.compile(
     r"(git clone|cd|export PATH=\S+|cargo (build|install|test|xtask)|(python3? -m )?pip install|python3 -m venv"
@@ -77,6 +79,9 @@ def check_static(block: Block, root: Path) -> None:
             raise CheckError("the block selects processes by name, which can hit other clusters on this machine")
         if marker == "run: background" and len(block.commands()) != 1:
             raise CheckError("a background block must contain exactly one command")
+    elif marker in UNCHECKED:
+        if block.language != UNCHECKED[marker]:
+            raise CheckError(f"the marker {marker!r} is only for {UNCHECKED[marker]} blocks")
     elif marker != "output":
         raise CheckError(f"unknown marker {marker!r}; examples/README.md lists the markers")
 

@@ -23,7 +23,9 @@ from blocks import Block, check_static, missing_line, parse
 from cluster import WAIT_LIMIT_SECONDS, CheckError, free_addresses, is_ready, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
-BINARY = re.compile(r"cargo run --release( -p tidemill)? --(?= )|(\./)?target/release/tidemill")
+BINARY = re.compile(
+    r"cargo run --release( -p tidemill)? --(?= )|cargo xtask(?= up)|(\./)?target/(release|debug)/tidemill"
+)
 
 
 class Shell:
@@ -94,6 +96,9 @@ class Shell:
             self._execute(f"{{\n{text}}} {redirect}")
             return
         command = Block(block.line, block.language, block.marker, text).commands()[0]
+        if command.startswith("tidemill up") and self.second_http in command:
+            # An earlier second cluster of this page has the same ports.
+            self.end_page()
         if not command.startswith("tidemill up") or self.second_http in command:
             self._execute(f'{command} {redirect} &\npage_jobs+=" $!"')
         elif command != self.cluster_command:

@@ -103,7 +103,7 @@ def transfer(program: Program) -> None:
 
 
 def request_reply(program: Program) -> None:
-    """docs/guides/request-reply.md"""
+    """docs/guides/queues.md#request-and-reply"""
     for queue in ("shout", "replies"):
         program.cluster.cli("queue", "create", queue)
     program.cluster.cli("queue", "send", "replies", "a late reply to another request")
@@ -112,7 +112,7 @@ def request_reply(program: Program) -> None:
 
 
 def dead_letters(program: Program) -> None:
-    """docs/guides/skipping-records.md"""
+    """docs/guides/failures.md"""
     for topic in ("temperatures", "temperatures-dead"):
         program.cluster.cli("topic", "create", topic, "--partitions=1")
     program.produce("temperatures", "attic:21.5", "cellar:n/a", "hall:22.5")
@@ -123,7 +123,7 @@ def dead_letters(program: Program) -> None:
 
 
 def loader(program: Program) -> None:
-    """docs/guides/batches.md"""
+    """docs/guides/consuming.md#consume-in-batches"""
     for topic in ("sensor-readings", "sensor-readings-dead"):
         program.cluster.cli("topic", "create", topic, "--partitions=2")
     program.produce("sensor-readings", "attic:21.5", "attic:n/a", "attic:22.5", "cellar:9.5")
@@ -132,7 +132,7 @@ def loader(program: Program) -> None:
 
 
 def keyed(program: Program) -> None:
-    """docs/guides/order-by-key.md"""
+    """docs/guides/queues.md#keep-each-key-in-order"""
     program.cluster.cli("topic", "create", "account-events", "--partitions=1")
     events = [f"account-{number % 20}:{number}" for number in range(100)]
     program.produce("account-events", *events)

@@ -37,6 +37,8 @@ class Blocks(unittest.TestCase):
             (block(None, "ls", language=""), "no marker"),
             (block("run", "ls") + block(None, "ls"), "no marker"),
             (block("skip", "ls"), "unknown marker"),
+            (block("fragment", "ls"), "only for yaml"),
+            (block("not run: deployment", "print()", language="python"), "only for sh"),
             (block(topic, "kind: Topic\nspec:"), "differs"),
             (block("not run: build", "cargo build && tidemill up"), "has to be run"),
             (block("run", "kill $(pgrep tidemill)"), "by name"),

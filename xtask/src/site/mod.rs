@@ -3,6 +3,7 @@
 mod check;
 mod links;
 mod mdbook;
+mod redirects;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,6 +16,7 @@ use crate::workspace::Workspace;
 use links::Manual;
 
 const CONFIGURATION: &str = include_str!("book.toml");
+const REDIRECTS: &str = "docs/redirects.txt";
 const STYLE: &str = include_str!("manual.css");
 
 /// Flags of `cargo xtask site`, which `cargo xtask dist` has too.
@@ -46,7 +48,9 @@ pub(crate) fn archive(workspace: &Workspace, args: &Args, folder: &str) -> anyho
 fn build(workspace: &Workspace, args: &Args, output: &Path) -> anyhow::Result<BTreeSet<String>> {
     let program = mdbook::install(workspace)?;
     let book = tempfile::tempdir()?;
-    let configuration = CONFIGURATION.replace("VERSION", &image::version(workspace)?);
+    let redirects = fs::read_to_string(workspace.root().join(REDIRECTS)).context(REDIRECTS)?;
+    let mut configuration = CONFIGURATION.replace("VERSION", &image::version(workspace)?);
+    configuration.push_str(&redirects::table(&redirects).context(REDIRECTS)?);
     write(&book.path().join("book.toml"), configuration.as_bytes())?;
     write(&book.path().join("manual.css"), STYLE.as_bytes())?;
     stage(workspace.root(), args.source_url.as_deref(), &book.path().join("src"))?;

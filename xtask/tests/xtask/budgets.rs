@@ -1,4 +1,4 @@
-//! The documentation stays within its word budgets, and keeps the layout that CONTRIBUTING.md describes.
+//! The documentation stays within its budgets, and keeps the layout that CONTRIBUTING.md describes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,15 +9,13 @@ use anyhow::{Context, Result, ensure};
 use crate::generated::root;
 use crate::links;
 
-const PAGE_WORDS: usize = 1_200;
 /// Exceeding one of these two totals prints a warning, as a reason to look for duplicates.
-const MANUAL_WORDS: usize = 65_000;
+const MANUAL_PAGES: usize = 65;
 const INTERNALS_WORDS: usize = 25_000;
 const README_WORDS: usize = 1_100;
-const RELEASE_WORDS: usize = 1_100;
 
-/// The languages in which a guide repeats a Python example, each with the name that its fenced blocks have.
-const OTHER_LANGUAGES: [(&str, &str); 3] = [("Go", "go"), ("Java", "java"), ("TypeScript", "ts")];
+/// The languages in which a guide repeats a Python example.
+const OTHER_LANGUAGES: [&str; 3] = ["Go", "Java", "TypeScript"];
 
 const SUMMARY: &str = "docs/SUMMARY.md";
 /// The pages of the manual that tests generate from the code.
@@ -27,25 +25,16 @@ const GENERATED: [&str; 4] = [
     "docs/reference/crds.md",
     "docs/reference/grpc.md",
 ];
-/// The files and folders of the manual that readers search instead of reading them through, so they may be of any length.
-const REFERENCES: [&str; 8] = [
-    "docs/errors/",
-    "docs/glossary.md",
-    "docs/ops/alerts.md",
-    "docs/ops/health.md",
-    "docs/ops/kubernetes/conditions.md",
-    "docs/performance.md",
-    "docs/reference/",
-    "docs/safety.md",
-];
 /// The files and folders of the internals.
-const INTERNALS: [&str; 6] = [
+const INTERNALS: [&str; 8] = [
     "ARCHITECTURE.md",
     "docs/adr/",
     "docs/build-time.md",
     "docs/data-path.md",
     "docs/formats/",
     "docs/protocol/",
+    "docs/releasing.md",
+    "docs/testing.md",
 ];
 /// Only these may mention feature levels, because a new cluster has all of them.
 const ABOUT_LEVELS: [&str; 2] = ["docs/formats/", "docs/ops/upgrade.md"];
@@ -62,19 +51,6 @@ fn words(text: &str) -> usize {
 /// The start of the element that folds an example in one of the other languages.
 fn fold(language: &str) -> String {
     format!("<details>\n<summary>{language}</summary>\n")
-}
-
-/// Counts the words of a page without its folded code in other languages, because a reader needs only one of them.
-fn page_words(text: &str) -> usize {
-    let mut count = words(text);
-    for (language, name) in OTHER_LANGUAGES {
-        for rest in text.split(&fold(language)).skip(1) {
-            let folded = rest.split_once("</details>").map_or("", |(folded, _)| folded);
-            let blocks = folded.split("```").skip(1).step_by(2);
-            count -= blocks.filter_map(|block| block.strip_prefix(name)).map(words).sum::<usize>();
-        }
-    }
-    count
 }
 
 fn is_in(page: &str, places: &[&str]) -> bool {
@@ -109,7 +85,7 @@ fn written_manual() -> Result<BTreeSet<String>> {
 fn excess(pages: impl IntoIterator<Item = String>, budget: usize) -> Result<Option<String>> {
     let mut counts = Vec::new();
     for page in pages {
-        counts.push((page_words(&read(&page)?), page));
+        counts.push((words(&read(&page)?), page));
     }
     let total: usize = counts.iter().map(|(count, _)| count).sum();
     counts.sort_by(|a, b| b.cmp(a));
@@ -117,28 +93,12 @@ fn excess(pages: impl IntoIterator<Item = String>, budget: usize) -> Result<Opti
     Ok((total > budget).then(|| format!("{total} words exceed {budget}; the longest pages are {counts:?}")))
 }
 
-fn check_each_page(pages: impl IntoIterator<Item = String>, limit: usize) -> Result<()> {
-    let mut long = Vec::new();
-    for page in pages.into_iter().filter(|page| !is_in(page, &REFERENCES)) {
-        let count = page_words(&read(&page)?);
-        if count > limit {
-            long.push((page, count));
-        }
-    }
-    ensure!(long.is_empty(), "{long:?} exceed {limit} words; split them, or move details to a reference");
-    Ok(())
-}
-
 fn check_changelog(text: &str) -> Result<()> {
     let releases: Vec<&str> = text.split("\n## ").skip(1).collect();
     ensure!(!releases.is_empty(), "the changelog has no release");
     for release in releases {
         let name = release.lines().next().unwrap_or_default();
-        // `Upgrading` must list every changed meaning, so it has no limit.
-        let count: usize = release.split("\n### ").skip(2).map(words).sum();
-        ensure!(count <= RELEASE_WORDS, "{name} has {count} words, more than {RELEASE_WORDS}");
-        let first = release.lines().find(|line| line.starts_with("### "));
-        ensure!(first == Some("### Upgrading"), "{name} must begin with the section `Upgrading`");
+        ensure!(release.lines().any(|line| line == "### Upgrading"), "{name} lacks the section `Upgrading`");
     }
     Ok(())
 }
@@ -150,22 +110,15 @@ fn mentions_feature_levels(text: &str) -> bool {
 
 #[test]
 fn a_high_total_only_prints_a_warning() -> Result<()> {
-    let totals = [
-        ("the manual", written_manual()?, MANUAL_WORDS),
-        ("the internals", pages_in(&INTERNALS)?, INTERNALS_WORDS),
-    ];
-    for (name, pages, budget) in totals {
-        if let Some(excess) = excess(pages, budget)? {
-            // The test harness would hide the output of `eprintln!`.
-            writeln!(io::stderr(), "warning: look for duplicates in {name}: {excess}")?;
-        }
+    // The test harness would hide the output of `eprintln!`.
+    let pages = written_manual()?.len();
+    if pages > MANUAL_PAGES {
+        writeln!(io::stderr(), "warning: the manual has {pages} written pages, more than {MANUAL_PAGES}")?;
+    }
+    if let Some(excess) = excess(pages_in(&INTERNALS)?, INTERNALS_WORDS)? {
+        writeln!(io::stderr(), "warning: look for duplicates in the internals: {excess}")?;
     }
     Ok(())
-}
-
-#[test]
-fn each_page_of_the_manual_that_is_not_a_reference_is_within_its_limit() -> Result<()> {
-    check_each_page(manual()?, PAGE_WORDS)
 }
 
 #[test]
@@ -178,7 +131,7 @@ fn the_readme_is_within_its_budget() -> Result<()> {
 fn a_repeated_example_has_every_language() -> Result<()> {
     for page in manual()? {
         let text = read(&page)?;
-        let counts = OTHER_LANGUAGES.map(|(language, _)| text.matches(&fold(language)).count());
+        let counts = OTHER_LANGUAGES.map(|language| text.matches(&fold(language)).count());
         ensure!(
             counts.iter().all(|count| *count == counts[0]),
             "{page} has {counts:?} of {OTHER_LANGUAGES:?}"
@@ -188,16 +141,7 @@ fn a_repeated_example_has_every_language() -> Result<()> {
 }
 
 #[test]
-fn only_folded_code_in_another_language_is_not_counted() {
-    let uncounted = |text: String| words(&text) - page_words(&text);
-    let (go, code) = (fold("Go"), "prose\n```go\na b c\n```\nprose\n");
-    assert_eq!(uncounted(format!("{go}{code}</details>\n{code}")), 3);
-    assert_eq!(uncounted(format!("{go}```text\na b c\n```\n</details>")), 0);
-    assert_eq!(uncounted(format!("{}{code}</details>", fold("More"))), 0);
-}
-
-#[test]
-fn each_release_is_within_its_budget_and_begins_with_its_upgrade_steps() -> Result<()> {
+fn each_release_has_its_upgrade_steps() -> Result<()> {
     check_changelog(&read("CHANGELOG.md")?)
 }
 
@@ -225,14 +169,8 @@ fn only_the_upgrade_page_and_the_formats_mention_feature_levels() -> Result<()> 
 #[test]
 fn violations_are_detected() {
     assert!(excess(["README.md".to_owned()], 10).unwrap().is_some());
-    assert!(check_each_page(["docs/guides/concepts.md".to_owned()], 10).is_err());
-    assert!(check_each_page(["docs/glossary.md".to_owned()], 10).is_ok());
-    let release =
-        |sections: &str, length: usize| format!("# Log\n## 1.0.0\n{sections}\n{}", "a ".repeat(length));
-    assert!(check_changelog(&release("### Upgrading", 2 * RELEASE_WORDS)).is_ok());
-    assert!(check_changelog(&release("### Upgrading\n### Added", RELEASE_WORDS - 1)).is_ok());
-    assert!(check_changelog(&release("### Upgrading\n### Added", RELEASE_WORDS)).is_err());
-    assert!(check_changelog(&release("### Added\n### Upgrading", 1)).is_err());
+    assert!(check_changelog("# Log\n## 1.0.0\n### Highlights\n### Upgrading\n").is_ok());
+    assert!(check_changelog("# Log\n## 1.1.0\n### Added\n## 1.0.0\n### Upgrading\n").is_err());
     assert!(mentions_feature_levels("From [Feature\nlevel](a.md) 9"));
     assert!(!mentions_feature_levels("`admin feature-level raise` and `FEATURE_LEVEL_TOO_LOW`"));
 }

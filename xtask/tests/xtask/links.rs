@@ -40,7 +40,7 @@ pub(crate) fn targets(text: &str) -> Vec<(&str, &str)> {
 }
 
 /// The anchors that GitHub gives the headings.
-fn anchors(text: &str) -> BTreeSet<String> {
+pub(crate) fn anchors(text: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for heading in
         prose(text).filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '))

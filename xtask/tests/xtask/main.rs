@@ -9,6 +9,7 @@ mod grpc;
 mod links;
 mod packages;
 mod profiles;
+mod redirects;
 mod safety;
 mod tested_clients;
 mod version;

@@ -19,10 +19,10 @@ const FOLLOWERS: &[(&str, &[&str])] = &[
     ("charts/tidemill-crds/Chart.yaml", CHART),
     ("charts/tidemill-operator/Chart.yaml", CHART),
     (
-        "docs/ops/kubernetes/install.md",
+        "docs/ops/install.md",
         &["-t tidemill:", "docker-image tidemill:", "--image=tidemill:", "REGISTRY/tidemill:"],
     ),
-    ("docs/ops/kubernetes/upgrade.md", &["{\"version\":\""]),
+    ("docs/ops/upgrade.md", &["{\"version\":\""]),
     ("e2e/tests/kubernetes/golden/tidemill-operator-full.yaml", &[VERSION_LABEL, CHART_LABEL]),
     (
         "e2e/tests/kubernetes/golden/tidemill-operator.yaml",
