@@ -4,15 +4,23 @@ import os
 import subprocess
 import sys
 import tempfile
+from contextlib import AbstractContextManager
 from pathlib import Path
 
-from cluster import WAIT_LIMIT_SECONDS, CheckError, Cluster, start_cluster
+from cluster import WAIT_LIMIT_SECONDS, CheckError, Cluster, free_addresses, start_cluster
 
 PROGRAMS = Path(__file__).parent / "programs"
 # Far less than the 4 MiB that a stream may leave uncommitted.
 BACKLOG = [str(number) for number in range(20_000)]
 # A pause of the machine also looks like silence, but not in every run.
 RUNS_UNTIL_SILENCE = 10
+
+
+def start_small_cluster(binary: Path, data: Path) -> AbstractContextManager[Cluster]:
+    """Run a cluster with one broker, one bookie and only the gRPC listener."""
+    flags = ["--bookies=1", "--set=broker.internal-partitions=2", "--set=meta.session-ttl-ms=60000"]
+    flags += [f"--{listener}=off" for listener in ("kafka", "sqs", "amqp", "schema-registry")]
+    return start_cluster(binary, data, 1, *flags)
 
 
 def run(cluster: Cluster, command: list[str], lines: list[str]) -> list[str]:
@@ -96,14 +104,40 @@ def release_and_receive(cluster: Cluster) -> None:
         raise CheckError(f"the deliveries were {printed}")
 
 
+def send_webhooks(cluster: Cluster) -> None:
+    """A topic and a queue without a deduplication window store every event, whatever its headers are."""
+    events = ["a book", "100% wool", "50%ff"]
+    cluster.cli("topic", "create", "hooks", "--partitions=1")
+    cluster.cli("queue", "create", "builds")
+    for name, path in (("hooks", "/v1/topics/hooks/records"), ("builds", "/v1/queues/builds/messages")):
+        statuses = program(cluster, f"send_webhooks {path}", events)
+        stored = cluster.cli("consume", name, "--until-end").splitlines()
+        if statuses != ["200"] * len(events) or sorted(stored) != sorted(events):
+            raise CheckError(f"{path} returned {statuses}, and stored {stored}")
+
+
+def gate_a_merge(cluster: Cluster) -> None:
+    """A file that the commit leaves unchanged does not fail it."""
+    printed = run(cluster, [sys.executable, str(PROGRAMS / "gate_a_merge.py"), str(cluster.binary)], [])
+    if not any("payments" in line for line in printed):
+        raise CheckError(f"the plan lacks the new topic: {printed}")
+
+
+def leave_the_log_unread(cluster: Cluster) -> None:
+    """The audit lines of that many topics would fill the pipe."""
+    tests = 100
+    command = [sys.executable, str(PROGRAMS / "leave_the_log_unread.py"), str(cluster.binary)]
+    if len(created := run(cluster, [*command, *free_addresses(2), str(tests)], [])) != tests:
+        raise CheckError(f"it created {len(created)} of {tests} topics")
+
+
 def main() -> None:
     """Run all checks, also after one has failed."""
-    flags = ["--bookies=1", "--set=broker.internal-partitions=2", "--set=meta.session-ttl-ms=60000"]
-    flags += [f"--{listener}=off" for listener in ("kafka", "sqs", "amqp", "schema-registry")]
     failed = False
-    with tempfile.TemporaryDirectory() as data, start_cluster(Path(sys.argv[1]), Path(data), 1, *flags) as cluster:
+    with tempfile.TemporaryDirectory() as data, start_small_cluster(Path(sys.argv[1]), Path(data)) as cluster:
         fill(cluster, "backlog", BACKLOG)
-        for check in (commit_at_the_end, commit_on_a_timer, stop_on_silence, retry_with_a_key, release_and_receive):
+        checks = [commit_at_the_end, commit_on_a_timer, stop_on_silence, retry_with_a_key, release_and_receive]
+        for check in [*checks, send_webhooks, gate_a_merge, leave_the_log_unread]:
             try:
                 check(cluster)
                 print(f"{check.__name__}: ok")

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Builds the four libraries and their conformance programs as they were at COMMIT, and leaves DIR/LANGUAGE/run.
+# Builds the libraries and their conformance programs as they were at COMMIT, and leaves DIR/LANGUAGE/run. The default is all four.
 # It installs nothing outside of DIR, because an old library can have the version of the current one.
 set -euo pipefail
-[[ $# == 2 ]] || { echo "usage: sdk/conformance/build-released.sh COMMIT DIR" >&2; exit 2; }
+(($# >= 2)) || { echo "usage: sdk/conformance/build-released.sh COMMIT DIR [LANGUAGE...]" >&2; exit 2; }
 commit=$1
+languages=("${@:3}")
+(($# > 2)) || languages=(go python java typescript)
 dir=$(realpath -m "$2")
 script=$(realpath "${BASH_SOURCE[0]}")
 cd "$(dirname "$script")/../.."
@@ -51,6 +53,7 @@ build_java() {
 build_typescript() {
     # The build tools are shared as long as the checkout has installed the same ones.
     local own=$checkout/sdk/typescript old=$source/sdk/typescript
+    rm -rf "$old/node_modules"
     if [[ $(cat "$own/node_modules/.stamp" 2>/dev/null) == "$(cd "$old" && cksum package-lock.json)" ]]; then
         ln -s "$own/node_modules" "$old/node_modules"
     fi
@@ -60,13 +63,17 @@ build_typescript() {
 examples/run.sh venv
 # The Python stubs must match the environment's packages, and the programs have their own paths in them.
 inputs=$({ git rev-parse "$commit"; echo "$dir"; cat "$script" examples/python/requirements.txt; } | cksum)
-[[ $(cat "$dir/built.cksum" 2>/dev/null) == "$inputs" ]] && exit
+if [[ $(cat "$dir/source.cksum" 2>/dev/null) != "$inputs" ]]; then
+    rm -rf "$dir"/{source.cksum,source,go,python,java,typescript}
+    mkdir -p "$source"
+    # The TypeScript build reads the API of an earlier release.
+    git archive "$commit" sdk proto e2e/tests/conformance 'e2e/releases/*/api.binpb' | tar -x -C "$source"
+    echo "$inputs" >"$dir/source.cksum"
+fi
 
-rm -rf "$dir"/{built.cksum,source,go,python,java,typescript}
-mkdir -p "$source"
-git archive "$commit" sdk proto e2e/tests/conformance | tar -x -C "$source"
-build_go
-build_python
-build_java
-build_typescript
-echo "$inputs" >"$dir/built.cksum"
+for language in "${languages[@]}"; do
+    [[ -e $dir/$language/built ]] && continue
+    rm -rf "$dir/$language"
+    "build_$language"
+    touch "$dir/$language/built"
+done

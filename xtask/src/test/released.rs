@@ -1,4 +1,4 @@
-//! The steps that run the programs and the libraries of earlier releases against this build.
+//! The steps that run the programs, the guides and the libraries of earlier releases against this build.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -10,8 +10,8 @@ use super::job::Job;
 use super::libraries::{SCENARIOS, driver};
 use crate::kube::output;
 
-/// The commits of the releases that have libraries.
-const RELEASES: [&str; 1] = ["23204870"];
+/// The commits of the releases that have libraries, oldest first.
+const RELEASES: [&str; 2] = ["23204870", "c398ddd7"];
 /// The scenarios that run without `--full`. Together they publish, send, consume and work, in little CPU time.
 const MAIN: [&str; 3] = [
     "consuming::scaling_out_and_in_repeats_nothing",
@@ -19,15 +19,27 @@ const MAIN: [&str; 3] = [
     "working::a_fifo_queue_keeps_each_keys_order_when_a_handler_throws",
 ];
 
-/// Runs the programs with plain stubs.
+/// Runs the frozen programs, and those that use a library with both the old and the new one.
 pub(super) fn programs(job: &Job<'_>) -> anyhow::Result<()> {
-    // The script has no long form, and `tidemill` would read the variable as a setting.
-    job.exec(job.workspace.program("e2e/released-programs/run.sh", &[], ".").env_remove("TIDEMILL_FULL"))
+    job.exec(&job.workspace.program("e2e/released-programs/run.sh", &[], "."))
+}
+
+/// Runs each release's guides and examples with today's libraries.
+pub(super) fn examples(job: &Job<'_>) -> anyhow::Result<()> {
+    releases(job).iter().try_for_each(|commit| {
+        let mut script =
+            job.workspace.program("e2e/released-programs/examples.sh", &[commit, "guides", "python"], ".");
+        if job.args.full {
+            script.args(["go", "java", "node"]);
+        }
+        // `tidemill` would read the variable as a setting.
+        job.exec(script.env_remove("TIDEMILL_FULL"))
+    })
 }
 
 /// Builds the conformance programs of each release, unless an earlier run has built them.
 pub(super) fn build(job: &Job<'_>) -> anyhow::Result<()> {
-    RELEASES.into_iter().try_for_each(|commit| {
+    releases(job).iter().try_for_each(|commit| {
         let mut script = job.workspace.program("sdk/conformance/build-released.sh", &[commit], ".");
         job.exec(script.arg(folder(job, commit)?).env_remove("TIDEMILL_FULL"))
     })
@@ -35,7 +47,7 @@ pub(super) fn build(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Runs today's driver, but only the scenarios that each release had.
 pub(super) fn libraries(job: &Job<'_>) -> anyhow::Result<()> {
-    for commit in RELEASES {
+    for commit in releases(job) {
         let folder = folder(job, commit)?;
         let mut scenarios = Vec::new();
         for entry in fs::read_dir(folder.join("source").join(SCENARIOS))? {
@@ -54,6 +66,11 @@ pub(super) fn libraries(job: &Job<'_>) -> anyhow::Result<()> {
         job.exec_tests(driver(job, &folder)?.arg("--exact").args(scenarios))?;
     }
     Ok(())
+}
+
+/// The newest release, or all of them with `--full`, so that a release adds nothing to the time of CI.
+fn releases(job: &Job<'_>) -> &'static [&'static str] {
+    if job.args.full { &RELEASES } else { &RELEASES[RELEASES.len() - 1..] }
 }
 
 fn folder(job: &Job<'_>, commit: &str) -> anyhow::Result<PathBuf> {
