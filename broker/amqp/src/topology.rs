@@ -334,7 +334,10 @@ impl<'a> Topology<'a> {
     }
 
     async fn source_kind(self, stored: &str) -> Result<ExchangeKind, RequestError> {
-        self.ctx.require(Permission::Read, ResourceKind::Exchange, stored)?;
+        // The core authorizes the binding itself. A denial here names the grant that a new one needs.
+        if !self.ctx.permits(Permission::Describe, ResourceKind::Exchange, stored) {
+            self.ctx.require(Permission::Read, ResourceKind::Exchange, stored)?;
+        }
         let exchanges = self.broker.exchanges();
         // This broker may not have seen the end of an auto-delete exchange yet.
         match exchanges.find_exchange(self.ctx, stored).filter(|found| !found.config.auto_delete) {

@@ -4,6 +4,7 @@ import hashlib
 from base64 import b64encode
 from dataclasses import replace
 from urllib.parse import quote
+from uuid import uuid4
 
 import amqp
 from cluster import wait_until
@@ -88,7 +89,8 @@ OPERATIONS = {
     "purge": lambda c, name: c.queue_purge(name),
     "bind": lambda c, name: c.queue_bind(name, "events", "key"),
     "unbind": lambda c, name: c.queue_unbind(name, "events", "key"),
-    "bind-exchange": lambda c, name: c.exchange_bind(name, "events", "key"),
+    # A new binding, because repeating one needs no permission to create it.
+    "bind-exchange": lambda c, name: c.exchange_bind(name, "events", uuid4().hex),
     "subscribe": lambda c, _: c.queue_bind(c.queue_declare(exclusive=True).queue, "events", "key"),
     "declare": lambda c, name: (declare(c, f"{name}.a"), c.queue_delete(f"{name}.a")),
     "declare-exchange": lambda c, name: (c.exchange_declare(f"{name}.a", "direct"), c.exchange_delete(f"{name}.a")),

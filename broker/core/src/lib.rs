@@ -73,8 +73,8 @@ mod transactions;
 mod users;
 
 pub use access::{
-    Access, Credentials, Expressions, ListenerName, Method, Patience, Pause, Principal, Profile,
-    RequestContext, ScramExchange, Work,
+    Access, Bill, Credentials, Declaration, Expressions, ListenerName, Method, Patience, Pause, Principal,
+    Profile, RequestContext, ScramExchange, Work,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
 pub use admin::Admin;
@@ -93,7 +93,7 @@ pub use groups::members::heartbeat_interval_ms;
 pub use health::Diagnostics;
 pub use identity::member_id;
 pub use lifecycle::{Frontend, Lifecycle};
-pub use listeners::{Directory, ListenerAddress};
+pub use listeners::{Directory, ListenerAddress, ListenerBrokers};
 pub use memory::{Charge, Memory, RequestCharge, ResponseCharge, budget_within, max_resident_bytes};
 pub use messages::{Messages, publish::fingerprint};
 pub use metadata::Metadata;

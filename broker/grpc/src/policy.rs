@@ -50,12 +50,14 @@ pub(crate) fn traffic(method: &str) -> Traffic {
         "Producer/Produce"
         | "Messages/Publish"
         | "Messages/PublishBatch"
+        | "Messages/PublishDeadLetter"
         | "Queues/Send"
         | "Exchanges/Publish" => (false, true, false),
         "Producer/ProduceStream" => (true, true, false),
         "Consumer/Fetch"
         | "Messages/Consume"
         | "Queues/Receive"
+        | "Queues/PeekMessages"
         | "Schemas/GetSchema"
         | "Schemas/ListSchemas" => (false, false, true),
         "Consumer/FetchStream" | "Messages/ConsumeStream" | "Queues/ReceiveStream" => (true, false, true),
@@ -82,7 +84,7 @@ mod tests {
     #[test]
     fn every_method_with_its_own_quota_rule_is_an_operation() {
         let operations = policy().unwrap().operations;
-        assert_eq!(operations.iter().filter(|(_, traffic)| *traffic != Traffic::default()).count(), 15);
+        assert_eq!(operations.iter().filter(|(_, traffic)| *traffic != Traffic::default()).count(), 17);
         assert!(operations.iter().any(|(name, _)| name == "grpc.health.v1.Health/Check"));
     }
 }

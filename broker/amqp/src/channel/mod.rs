@@ -20,7 +20,7 @@ use std::{
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_amqp_wire::{Content, Exception, Method, MethodId, methods::BasicPublish};
 use tidemill_broker_core::{
-    Deadline, Publisher, RequestCharge, RequestContext,
+    Bill, Deadline, Publisher, RequestCharge, RequestContext,
     api::{ChannelEvent, Disposition},
     listener::{Admitted, Meter, Request},
 };
@@ -74,6 +74,8 @@ struct Channel {
     number: u16,
     publisher: Publisher,
     outcomes: Outcomes,
+    /// For all its commands, because a message is stored or delivered under another command than the one that caused it.
+    bill: Bill,
     /// Set at the first consumer or get.
     deliveries: Option<Deliveries>,
     transaction: Option<Transaction>,
@@ -125,6 +127,7 @@ impl Channel {
             connection,
             number,
             publisher,
+            bill: Bill::default(),
             deliveries: None,
             transaction: None,
             prefetch: 0,
@@ -223,6 +226,10 @@ impl Channel {
     ) -> Result<(), Exception> {
         let connection = self.connection.clone();
         let mut request = connection.session.request(connection.shared.operation(id));
+        if self.outcomes.is_idle() && self.transaction.as_ref().is_none_or(Transaction::has_no_publishes) {
+            self.bill.close_input();
+        }
+        request.share_bill(&self.bill);
         let bytes = command.as_ref().map_or(0, |(received, _)| received.wire_bytes);
         let result = match (self.admit(&mut request, id, bytes).await, command) {
             (Ok(admitted), Some((received, share))) => self.execute(admitted, *received, share).await,

@@ -73,6 +73,11 @@ impl Outcomes {
         self.unfinished.push_back(Unfinished { mandatory, _share: share });
     }
 
+    /// Whether every accepted message has its outcome.
+    pub(super) fn is_idle(&self) -> bool {
+        self.unfinished.is_empty()
+    }
+
     /// Waits for an event, and reports all that have arrived. Dropping the future loses none.
     pub(super) async fn advance(&mut self) {
         // The events end only after the publisher is dropped.

@@ -34,6 +34,12 @@ pub(super) struct Transaction {
     charge: Option<Charge>,
 }
 
+impl Transaction {
+    pub(super) fn has_no_publishes(&self) -> bool {
+        self.publishes.is_empty()
+    }
+}
+
 impl Channel {
     pub(super) fn select_transaction(&mut self) -> Result<(), Exception> {
         if self.outcomes.mode == Mode::Confirm {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
-    RequestError, Work,
+    RequestError,
     api::{BrowseQueueRequest, ListedMessage, MessagePage, ReceivedMessage, Record, SkipReason},
 };
 use tidemill_types::{
@@ -48,13 +48,10 @@ fn listed_row(listed: &ListedMessage) -> Row {
     row
 }
 
-/// Charges the bodies, because the response has only their start, or is not metered.
 async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, RequestError> {
     let (queue, from) = (call.text("name").to_owned(), optional(call.text("from")).map(str::to_owned));
     let request = BrowseQueueRequest { queue, from, max_messages, max_bytes: 0 };
-    let page = call.broker.queues().consumers().browse_queue(&call.ctx, request).await?;
-    call.ctx.principal().charge_work(Work::Read(page.messages.iter().map(|m| m.message.body.len()).sum()));
-    Ok(page)
+    call.broker.queues().consumers().browse_queue(&call.ctx, request).await
 }
 
 /// The page that begins at the position `from`. Below feature level 14 there are only the oldest messages, without positions.
@@ -73,7 +70,6 @@ pub(super) async fn page(call: &Call<'_>) -> Reply {
                 .consumers()
                 .peek_messages(&call.ctx, call.text("name"), PAGE_MESSAGES)
                 .await?;
-            call.ctx.principal().charge_work(Work::Read(oldest.iter().map(|m| m.body.len()).sum()));
             let rows: Vec<Value> = oldest.iter().map(|m| row(m).json).collect();
             Ok(json!({ "rows": rows, "onlyOldest": true }))
         }

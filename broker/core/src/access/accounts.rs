@@ -157,12 +157,8 @@ impl Found {
 
     /// Call it once the caller has proved that it is this user.
     pub(super) fn principal(self, method: Method, expires: Option<SystemTime>) -> Principal {
-        Principal(Kind::User(Arc::new(Caller {
-            account: self.account,
-            method,
-            expires,
-            revoked: self.revoked.of(self.secret).clone(),
-        })))
+        let revoked = self.revoked.of(self.secret).clone();
+        Principal(Kind::User(Arc::new(Caller { account: self.account, method, expires, revoked })), None)
     }
 }
 

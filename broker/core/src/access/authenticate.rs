@@ -95,7 +95,7 @@ impl Access {
         let trusted = |name: &str, method, manages_users| {
             let auditor = (mode != AuthMode::Off).then(|| Auditor::new(metrics));
             let name = format!("system:{name}");
-            Principal(Kind::Trusted(Arc::new(Trusted { name, method, manages_users, auditor })))
+            Principal(Kind::Trusted(Arc::new(Trusted { name, method, manages_users, auditor })), None)
         };
         let (administrator, token) = config::administrator(config)?.unzip();
         Ok(Self {

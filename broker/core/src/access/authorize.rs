@@ -108,7 +108,11 @@ pub(crate) fn authorize(
     decision
 }
 
-fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) -> Result<(), RequestError> {
+pub(super) fn decide(
+    ctx: &RequestContext,
+    permission: Permission,
+    resource: Resource<'_>,
+) -> Result<(), RequestError> {
     let denied = |why: String| Err(RequestError::new(ErrorCode::PermissionDenied, why));
     match &ctx.principal.0 {
         Kind::Unauthenticated => require_caller(ctx),

@@ -8,6 +8,8 @@ use prometheus_client::{
     registry::{Registry, Unit},
 };
 
+use super::quota::Quota;
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ByQuota {
     quota: &'static str,
@@ -20,6 +22,8 @@ pub(crate) struct AccessMetrics {
     pub(crate) denials: Counter,
     throttled: Family<ByQuota, Counter<f64, AtomicU64>>,
     refusals: Family<ByQuota, Counter>,
+    charged_in: Counter,
+    charged_out: Counter,
 }
 
 impl AccessMetrics {
@@ -33,6 +37,19 @@ impl AccessMetrics {
             self.throttled.clone(),
         );
         r.register("quota_refusals", "Requests and connections refused by a quota", self.refusals.clone());
+        let (help_in, help_out) =
+            ("Bytes charged to quotas of bytes in", "Bytes charged to quotas of bytes out");
+        r.register_with_unit("quota_charged_in", help_in, Unit::Bytes, self.charged_in.clone());
+        r.register_with_unit("quota_charged_out", help_out, Unit::Bytes, self.charged_out.clone());
+    }
+
+    pub(super) fn charged(&self, quota: Quota, amount: u64) {
+        let counter = match quota {
+            Quota::BytesIn if amount > 0 => &self.charged_in,
+            Quota::BytesOut if amount > 0 => &self.charged_out,
+            _ => return,
+        };
+        counter.inc_by(amount);
     }
 
     pub(crate) fn throttled(&self, quota: &'static str, time: Duration) {

@@ -11,11 +11,13 @@ mod administrator;
 mod audit;
 mod authenticate;
 mod authorize;
+mod bill;
 mod binding;
 pub(crate) mod channels;
 mod clients;
 mod config;
 mod context;
+mod declaration;
 mod declared_names;
 mod expressions;
 mod known_user;
@@ -43,9 +45,14 @@ pub(crate) use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
     may_describe, permits, require_broker, require_caller,
 };
+pub(crate) use self::{
+    audit::LineLimit, binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers,
+};
 pub use self::{
     authenticate::{Access, Credentials},
+    bill::Bill,
     context::{ListenerName, RequestContext, next_connection},
+    declaration::Declaration,
     expressions::Expressions,
     pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
@@ -53,9 +60,9 @@ pub use self::{
     signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
     work::Work,
 };
-pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
 pub(crate) use self::{
     clients::{Client, ClientReport, Receiving},
+    declaration::{Steps, keep_protection, sees_binding},
     owner::{
         chain::{Flows, Place},
         need::{Need, Needs},

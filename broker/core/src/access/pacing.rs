@@ -9,7 +9,7 @@ use futures::{FutureExt, future::BoxFuture};
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
-use super::{accounts::Account, principal::Principal, quota::Quota};
+use super::{accounts::Account, bill::Measure, principal::Principal, quota::Quota};
 use crate::{
     deadline::Deadline,
     error::{RequestError, quoted},
@@ -68,6 +68,7 @@ impl Account {
             self.with_bucket(quota, |bucket, rate| {
                 let ahead = bucket.used - tokens(rate, BURST);
                 bucket.used += amount as f64;
+                self.usage.metrics.charged(quota, amount);
                 (ahead > 0.0).then_some((quota, bucket.repaid + ahead))
             })?
         };
@@ -115,11 +116,12 @@ impl Principal {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the pause would be longer than `patience` allows. Nothing is charged then.
-    pub(crate) fn pace(
+    pub(crate) fn pace<const N: usize>(
         &self,
-        costs: &[(Quota, u64)],
+        costs: &[(Quota, u64); N],
         patience: Patience,
     ) -> Result<Option<Pause>, RequestError> {
+        let costs = &costs.map(|(quota, amount)| (quota, self.due(quota, Measure::Transferred, amount)));
         let Some(account) = self.limited() else { return Ok(None) };
         let limit = match patience {
             Patience::Until(deadline) => longest_wait(deadline),
@@ -143,6 +145,21 @@ impl Principal {
         })
     }
 
+    /// As [`Self::pace`], and waits for the pause.
+    ///
+    /// # Errors
+    /// As [`Self::pace`].
+    pub(crate) async fn await_turn<const N: usize>(
+        &self,
+        costs: &[(Quota, u64); N],
+        patience: Patience,
+    ) -> Result<(), RequestError> {
+        if let Some(pause) = self.pace(costs, patience)? {
+            pause.await;
+        }
+        Ok(())
+    }
+
     /// Sleeps for `time`, and counts it as a wait for `quota`.
     pub(crate) async fn pause(&self, quota: Quota, time: Duration) {
         tokio::time::sleep(time).await;
@@ -154,7 +171,9 @@ impl Principal {
     /// Charges a request that must not wait. It never raises the debt to where other requests are refused.
     pub(crate) fn charge_without_wait(&self, quota: Quota, amount: u64) {
         let Some(account) = self.metered() else { return };
+        let amount = self.due(quota, Measure::Transferred, amount);
         account.with_bucket(quota, |bucket, rate| {
+            account.usage.metrics.charged(quota, amount);
             bucket.used = (bucket.used + amount as f64).min(tokens(rate, MAX_WAIT)).max(bucket.used);
         });
     }

@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{RequestContext, accounts::Account, audit::Auditor};
+use super::{RequestContext, accounts::Account, audit::Auditor, bill::Bill};
 use crate::error::RequestError;
 
 /// The name of the broker itself.
@@ -22,7 +22,11 @@ pub(crate) const CLOCK_CHECK: Duration = Duration::from_secs(60);
 
 /// Who sent a request. Only [`super::Access`] creates one that is allowed anything.
 #[derive(Clone, Default)]
-pub struct Principal(pub(super) Kind);
+pub struct Principal(
+    pub(super) Kind,
+    /// Set for a user once its request is admitted.
+    pub(super) Option<Bill>,
+);
 
 #[derive(Clone, Default)]
 pub(super) enum Kind {
@@ -125,7 +129,7 @@ impl Caller {
 }
 
 impl Principal {
-    pub(crate) const SYSTEM: Self = Self(Kind::System);
+    pub(crate) const SYSTEM: Self = Self(Kind::System, None);
 
     /// Whether it is a user. Other principals have no quotas and never expire.
     #[must_use]

@@ -23,9 +23,9 @@ use crate::error::{RequestError, quoted};
 /// A rate that is limited per user and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quota {
-    /// Bytes of requests.
+    /// Bytes of requests, or of the records that they write.
     BytesIn,
-    /// Bytes of responses.
+    /// Bytes of responses, or of the records that are read for them.
     BytesOut,
     /// Requests.
     Requests,
@@ -129,6 +129,16 @@ impl Account {
         bucket.refill(rate);
         Some(f(&mut bucket, rate))
     }
+
+    /// Takes `amount` from the bucket of `quota`. Returns the time until the user is within that quota again.
+    pub(super) fn take(&self, quota: Quota, amount: u64) -> Duration {
+        let rate = self.rate(quota);
+        if rate == 0 {
+            return Duration::ZERO;
+        }
+        self.usage.metrics.charged(quota, amount);
+        self.usage.buckets[quota as usize].lock().take(amount, rate)
+    }
 }
 
 /// Counts as one connection of a user until it is dropped.
@@ -169,17 +179,6 @@ impl Principal {
         match &self.0 {
             Kind::User(caller) if caller.method != Method::Forwarded => Some(&caller.account),
             _ => None,
-        }
-    }
-
-    /// Adds `amount` to the user's usage. Returns how long the client must pause to be within this quota again.
-    pub(crate) fn charge(&self, quota: Quota, amount: u64) -> Duration {
-        let Some(account) = self.metered() else { return Duration::ZERO };
-        let rate = account.rate(quota);
-        if rate == 0 {
-            Duration::ZERO
-        } else {
-            account.usage.buckets[quota as usize].lock().take(amount, rate)
         }
     }
 

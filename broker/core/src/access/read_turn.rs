@@ -2,13 +2,7 @@
 //!
 //! A read waits until the user's debt is repaid, holding no memory meanwhile. Then it takes a small piece and is charged for it.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
@@ -35,13 +29,11 @@ pub(super) struct Reads {
     /// Held by the first read in the line.
     line: Mutex<()>,
     running: Arc<Semaphore>,
-    /// Bytes that were charged when they were read, and that no response has sent yet.
-    prepaid: AtomicU64,
 }
 
 impl Default for Reads {
     fn default() -> Self {
-        Self { line: Mutex::new(()), running: Arc::new(Semaphore::new(PARALLEL_READS)), prepaid: 0.into() }
+        Self { line: Mutex::new(()), running: Arc::new(Semaphore::new(PARALLEL_READS)) }
     }
 }
 
@@ -128,27 +120,6 @@ impl Principal {
     pub(crate) fn is_overdrawn(&self) -> bool {
         self.metered().is_some_and(|account| account.delay(Quota::BytesOut) > MAX_WAIT)
     }
-
-    /// Charges bytes that were read for a response.
-    pub(crate) fn charge_read(&self, bytes: usize) {
-        let Some(account) = self.metered() else { return };
-        account.with_bucket(Quota::BytesOut, |bucket, _| {
-            bucket.used += bytes as f64;
-            account.usage.reads.prepaid.fetch_add(bytes as u64, Ordering::Relaxed);
-        });
-    }
-
-    /// Charges the bytes of a response to a paced read, as far as they were not charged when they were read.
-    pub(crate) fn charge_sent(&self, bytes: u64) {
-        let Some(account) = self.metered() else { return };
-        account.with_bucket(Quota::BytesOut, |bucket, _| {
-            // The bucket's lock covers the counter too.
-            let prepaid = &account.usage.reads.prepaid;
-            let covered = prepaid.load(Ordering::Relaxed).min(bytes);
-            prepaid.fetch_sub(covered, Ordering::Relaxed);
-            bucket.used += (bytes - covered) as f64;
-        });
-    }
 }
 
 #[cfg(test)]
@@ -187,7 +158,7 @@ mod tests {
         for _ in 0..6 {
             let _turn = ReadTurn::wait(&ctx, Patience::Unlimited).await.unwrap();
             ctx.principal.charge_read(4_000);
-            ctx.principal.charge_sent(5_000);
+            ctx.principal.charge(Quota::BytesOut, 5_000);
         }
         assert_eq!(began.elapsed().as_secs_f64().round(), 25.0);
     }

@@ -49,5 +49,5 @@ async fn principal(
     };
     let accounts = Accounts::new(None, AccessMetrics::default());
     accounts.replace(Some(1), vec![record]);
-    accounts.find(Key::Name("app")).await.unwrap().unwrap().principal(method, expires)
+    accounts.find(Key::Name("app")).await.unwrap().unwrap().principal(method, expires).with_bill(None)
 }

@@ -2,7 +2,7 @@
 //!
 //! Its amount is known only afterwards, so it delays the user's next requests.
 
-use super::{principal::Principal, quota::Quota};
+use super::{bill::Measure, principal::Principal, quota::Quota};
 
 /// Items that count as one request.
 const ITEMS_PER_REQUEST: usize = 100;
@@ -25,14 +25,24 @@ pub enum Work {
 impl Principal {
     /// Charges `work` to the user's quotas. It never waits.
     pub fn charge_work(&self, work: Work) {
-        let (quota, amount) = match work {
-            Work::Items(items) => (Quota::Requests, (items / ITEMS_PER_REQUEST) as f64),
-            Work::Lookups(lookups) => (Quota::Requests, lookups as f64 / LOOKUPS_PER_REQUEST),
-            Work::Read(bytes) => (Quota::BytesOut, bytes as f64),
-            Work::Inflated(bytes) => (Quota::BytesIn, bytes as f64),
-        };
-        if let Some(account) = self.metered().filter(|_| amount > 0.0) {
-            account.with_bucket(quota, |bucket, _| bucket.used += amount);
+        match work {
+            Work::Items(items) => self.charge_requests((items / ITEMS_PER_REQUEST) as f64),
+            Work::Lookups(lookups) => self.charge_requests(lookups as f64 / LOOKUPS_PER_REQUEST),
+            Work::Read(bytes) => self.charge_extra(Quota::BytesOut, bytes),
+            Work::Inflated(bytes) => self.charge_extra(Quota::BytesIn, bytes),
+        }
+    }
+
+    fn charge_requests(&self, requests: f64) {
+        if let Some(account) = self.metered().filter(|_| requests > 0.0) {
+            account.with_bucket(Quota::Requests, |bucket, _| bucket.used += requests);
+        }
+    }
+
+    /// The bytes come on top of the request's own size, by whichever measure that is larger.
+    fn charge_extra(&self, quota: Quota, bytes: usize) {
+        for measure in [Measure::Transferred, Measure::Handled] {
+            self.charge_as(quota, measure, bytes as u64);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Inspecting and changing a cluster. Any broker serves these operations.
 
 pub(crate) mod bookies;
+mod create_topic;
 mod delete_records;
 mod describe;
 mod force_close;

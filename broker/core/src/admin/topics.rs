@@ -1,4 +1,4 @@
-//! Creates, alters and deletes topics.
+//! Alters and deletes topics.
 
 use std::{
     collections::HashMap,
@@ -17,7 +17,7 @@ use tidemill_types::{
 use super::Admin;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, permits},
-    api::{Existing, TopicInfo},
+    api::TopicInfo,
     error::{RequestError, quoted},
     limits::MAX_PARTITIONS,
     metadata::live_owner,
@@ -31,112 +31,6 @@ pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ALTER_ATTEMPTS: u32 = 5;
 
 impl Admin {
-    /// Creates a topic and waits for its partitions to have owners. With `if_not_exists`, an identical topic counts as success.
-    ///
-    /// # Errors
-    /// `TOPIC_EXISTS`, or an invalid name, partition count or configuration.
-    pub fn create_topic<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        partitions: u32,
-        config: &'a HashMap<String, String>,
-        if_not_exists: bool,
-    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
-        Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Create, Resource::Topic(name)).await?;
-            self.admit_config(ctx, name, config).await?;
-            let (name, config) = self.validate_topic(name, partitions, config)?;
-            if self.metadata.topic_id_of(name.as_str()).is_none() {
-                self.metadata.check_memory_for_partitions("topics and partitions", partitions.into())?;
-                self.check_queues(ctx, &name, None, (partitions, &config)).await?;
-            }
-            if ctx.deadline.passed() {
-                return Err(RequestError::deadline_not_written());
-            }
-            let action = format!("create topic {name}");
-            let command = Command::CreateTopic { name: name.clone(), partitions, config: config.clone() };
-            let topic = match self.metadata.propose(ctx, &action, command).await {
-                Ok(Reply::Topic(topic)) => topic,
-                Ok(_) => return Err(RequestError::unexpected_response(&action)),
-                Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
-                    let existing = self.metadata.current_topic(ctx, &name).await?;
-                    let is_same = |t: &TopicRecord| {
-                        t.partitions == partitions
-                            && t.config.equals_ignoring_hold(&topic_config::with_annotations_of(
-                                config.clone(),
-                                &t.config,
-                            ))
-                    };
-                    existing.filter(is_same).ok_or_else(|| {
-                        let why =
-                            format!("topic {name} exists with a different partition count or configuration");
-                        RequestError::new(e.code(), why)
-                    })?
-                }
-                Err(e) => return Err(e),
-            };
-            Ok(self.when_served(ctx, &topic).await)
-        })
-    }
-
-    /// Creates a topic unless one exists that `existing` accepts, and waits for its partitions to have owners.
-    ///
-    /// # Errors
-    /// As [`Self::create_topic`]. `TOPIC_EXISTS` names what differs.
-    pub fn ensure_topic<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        partitions: u32,
-        config: &'a HashMap<String, String>,
-        existing: Existing,
-    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
-        Box::pin(async move {
-            let refusal = match self.create_topic(ctx, name, partitions, config, false).await {
-                Err(e) if e.code() == ErrorCode::TopicExists => e,
-                created => return created,
-            };
-            // A deleted topic that can still be restored keeps its name.
-            let Some(topic) = self.metadata.current_topic(ctx, &user_topic_name("name", name)?).await? else {
-                return Err(refusal);
-            };
-            if existing == Existing::MatchNamed
-                && let Some(difference) = self.named_difference(&topic, partitions, config)
-            {
-                let why = format!("topic {name} exists with {difference}");
-                return Err(RequestError::new(ErrorCode::TopicExists, why));
-            }
-            Ok(self.when_served(ctx, &topic).await)
-        })
-    }
-
-    /// How `topic` falls short of a request for at least `partitions` and the keys in `named`.
-    fn named_difference(
-        &self,
-        topic: &TopicRecord,
-        partitions: u32,
-        named: &HashMap<String, String>,
-    ) -> Option<String> {
-        if topic.partitions < partitions {
-            return Some(format!("fewer than {partitions} partitions: it has {}", topic.partitions));
-        }
-        let with = |keys: &HashMap<String, String>| {
-            topic_config::apply(topic.config.clone(), keys, self.node.config()).ok()
-        };
-        // This broker may allow fewer replicas than the topic has, so both sides pass through its limits.
-        let has = |keys: &HashMap<String, String>| with(keys) == with(&HashMap::new());
-        // Some keys are valid only together, so a single one is tried only to name it.
-        if has(named) {
-            return None;
-        }
-        let other = named.iter().filter(|&(key, value)| !has(&[(key.clone(), value.clone())].into())).min();
-        Some(other.map_or_else(
-            || "another configuration".to_owned(),
-            |(key, value)| format!("another value of {} than {}", quoted(key), quoted(value)),
-        ))
-    }
-
     /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key.
     ///
     /// # Errors

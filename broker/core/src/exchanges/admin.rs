@@ -17,7 +17,7 @@ use super::{
     changes::{check_unreserved, invalid},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, authorize_or_manage, permits},
+    access::{Declaration, Permission, RequestContext, Resource, authorize, authorize_or_manage, permits},
     api::exchanges::{ExchangeDeletion, ExchangeInfo, ExchangeSpec},
     error::{RequestError, quoted},
 };
@@ -93,8 +93,8 @@ impl Exchanges {
         config: ExchangeConfig,
     ) -> BoxFuture<'a, Result<(ExchangeInfo, bool), RequestError>> {
         Box::pin(async move {
-            let resource = Resource::Exchange(name.as_str());
-            authorize(ctx, Permission::Describe, resource)?;
+            let declaration = Declaration::exchange(ctx, name.as_str());
+            declaration.authorize_lookup()?;
             self.check_config(ctx, &config).await?;
             // The deletion of a queue, which can take an auto-delete exchange with it, does not wait for all brokers.
             let is_certain =
@@ -118,7 +118,7 @@ impl Exchanges {
                     Box::pin(self.take_over(ctx, &stored)).await?;
                     return Ok((self.find_in_mirror(ctx, name.as_str()).unwrap_or(found), is_created));
                 }
-                authorize(ctx, Permission::Manage, resource)?;
+                declaration.authorize_change()?;
                 let config = self.with_alternate_owner(ctx, name, None, &config).await?;
                 self.metadata.check_memory_for("exchanges")?;
                 let change = RoutingChange::DeclareExchange { name: name.clone(), config };
@@ -143,13 +143,13 @@ impl Exchanges {
         config: ExchangeConfig,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
-            let resource = Resource::Exchange(name.as_str());
-            authorize(ctx, Permission::Describe, resource)?;
+            let declaration = Declaration::exchange(ctx, name.as_str());
+            declaration.authorize_lookup()?;
             self.check_config(ctx, &config).await?;
             if let Some(found) = self.find_in_mirror(ctx, name.as_str()) {
                 return check_equivalent(&found.record, &config).map(|()| false);
             }
-            authorize(ctx, Permission::Manage, resource)?;
+            declaration.authorize_change()?;
             self.with_alternate_owner(ctx, name, None, &config).await.map(|_| true)
         })
     }
@@ -158,8 +158,8 @@ impl Exchanges {
     /// name must be the front's own. The exchange has no options, and so passes no message on before it is bound.
     ///
     /// # Errors
-    /// `PERMISSION_DENIED` without `read`, `write` or `manage` on it, or without `manage` once the cluster has half of the
-    /// exchanges that it can have. Otherwise as [`Self::declare_exchange`].
+    /// `PERMISSION_DENIED` for a new one without `read`, `write` or `manage` on it, or without `manage` once the cluster has half
+    /// of the exchanges that it can have. Otherwise as [`Self::declare_exchange`].
     pub fn provide_exchange<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -168,11 +168,15 @@ impl Exchanges {
         settings: Settings,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
+            let exists = self.stored_exchange(name.as_str()).is_some();
+            if exists && Declaration::exchange(ctx, name.as_str()).may_confirm() {
+                return Ok(());
+            }
             let resource = Resource::Exchange(name.as_str());
             let needed =
                 if permits(ctx, Permission::Write, resource) { Permission::Write } else { Permission::Read };
             authorize_or_manage(ctx, needed, resource)?;
-            if self.stored_exchange(name.as_str()).is_some() {
+            if exists {
                 return Ok(());
             }
             // A grant on a prefix covers any number of namespaces, and must not use up the limit of those who manage exchanges.

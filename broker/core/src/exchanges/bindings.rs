@@ -15,10 +15,11 @@ use super::{
     changes::{check_unreserved, invalid},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize},
     error::RequestError,
     limits,
     queues::{NewOwner, OwnedRoute},
+    routing::with_retry_deadline,
 };
 
 fn admit_source(ctx: &RequestContext, binding: &Binding) -> Result<(), RequestError> {
@@ -95,12 +96,53 @@ impl Exchanges {
 
     /// Adds a binding unless it exists, and removes `replaces` in the same step. Every message that is published after the
     /// call returns, through any broker, is routed with the change. The caller becomes the owner of a new binding, and of an
-    /// unclaimed one that is stopped or has none.
+    /// unclaimed one that is stopped or has none. It needs the grants of a [`Declaration`].
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, the subcodes `UNKNOWN_EXCHANGE`, `QUEUE_LOCKED` and `EXCHANGE_CLAIMED`, an invalid field,
     /// or `CONFLICT` if neither binding exists. After `OUTCOME_UNKNOWN`, repeat the request.
     pub fn bind<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        binding: Binding,
+        replaces: Option<Binding>,
+    ) -> BoxFuture<'a, Result<RoutingDone, RequestError>> {
+        Box::pin(async move {
+            if replaces.as_ref().is_some_and(|old| *old != binding) {
+                return self.store_binding(ctx, binding, replaces).await;
+            }
+            let may_change = self.catalog.may_set_up(ctx, OwnedRoute::Binding(&binding));
+            let steps = Steps {
+                change: self.store_binding(ctx, binding.clone(), replaces),
+                confirm: Box::pin(self.confirm_binding(ctx, &binding)),
+            };
+            Declaration::run_binding(ctx, &binding, may_change, steps).await
+        })
+    }
+
+    /// Waits until every broker routes with a binding that exists. Returns `None` for a stopped one, which needs a new owner.
+    async fn confirm_binding(
+        &self,
+        ctx: &RequestContext,
+        binding: &Binding,
+    ) -> Result<Option<RoutingDone>, RequestError> {
+        check_unreserved("arguments", &binding.arguments)?;
+        let ctx = &with_retry_deadline(ctx);
+        self.metadata.refresh_metadata(ctx).await?;
+        let revision = {
+            let table = self.metadata.mirror().table();
+            let source = table.routing().exchange(binding.source.as_str());
+            let Some(stored) = source.and_then(|source| source.stored_form(binding)) else { return Ok(None) };
+            if self.catalog.check_route(&table, OwnedRoute::Binding(&stored.binding)).is_err() {
+                return Ok(None);
+            }
+            table.routing_revision()
+        };
+        ctx.deadline.bound(self.wait_for_brokers(ctx, revision)).await??;
+        Ok(Some(RoutingDone::Unchanged))
+    }
+
+    fn store_binding<'a>(
         &'a self,
         ctx: &'a RequestContext,
         binding: Binding,

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_types::{
     Claim, ErrorCode, Revision, Settings, Subcode,
+    exchange::Destination,
     exchange::{EXCHANGES_LEVEL, InvalidRouting},
     meta::{
         Command, ControlAction, ControlCommand, ControlReply, Rejection, Reply, RoutingChange, RoutingDone,
@@ -15,6 +16,7 @@ use crate::{
     access::RequestContext,
     audit::{self, Outcome, outcome_of},
     error::RequestError,
+    names::is_generated_queue_name,
     quorum::Batchable,
     routing::with_retry_deadline,
 };
@@ -161,11 +163,30 @@ impl Exchanges {
         } else {
             audit::routing::describe(self.metadata.mirror().table().routing(), &change)
         };
-        let audit = ctx.audit_each(changes.into_iter().map(Some));
-        let decided = audit.finish_each(self.send(ctx, action, change, dry_run).await, |decision, _, _| {
-            outcome_of(decision, |(done, _)| Outcome::changed_if(*done != RoutingDone::Unchanged))
-        });
+        let audit = if self.binds_temporary_queue(&change) {
+            ctx.audit_temporary(self.node.temporary_lines(), changes)
+        } else {
+            ctx.audit_each(changes.into_iter().map(Some)).await
+        };
+        let decided = audit
+            .finish_each(self.send(ctx, action, change, dry_run).await, |decision, _, _| {
+                outcome_of(decision, |(done, _)| Outcome::changed_if(*done != RoutingDone::Unchanged))
+            })
+            .await;
         decided?.map_err(|rejection| rejected(action, &rejection))
+    }
+
+    /// Whether `change` adds or removes a binding to a temporary queue, and does nothing else.
+    fn binds_temporary_queue(&self, change: &RoutingChange) -> bool {
+        let (RoutingChange::Bind { binding, replaces: None }
+        | RoutingChange::BindQueue { binding, replaces: None, .. }
+        | RoutingChange::Unbind(binding)) = change
+        else {
+            return false;
+        };
+        let Destination::Queue(queue) = &binding.destination else { return false };
+        is_generated_queue_name(queue.as_str())
+            || self.metadata.mirror().table().group(queue).is_some_and(|record| record.is_temporary())
     }
 
     async fn send(
@@ -191,7 +212,11 @@ impl Exchanges {
     }
 
     /// One round of requests serves all changes that the mirror has when it begins.
-    async fn wait_for_brokers(&self, ctx: &RequestContext, revision: Revision) -> Result<(), RequestError> {
+    pub(super) async fn wait_for_brokers(
+        &self,
+        ctx: &RequestContext,
+        revision: Revision,
+    ) -> Result<(), RequestError> {
         let mut settled = self.settled.lock().await;
         if *settled < revision {
             let latest = self.metadata.mirror().table().routing_revision().max(revision);

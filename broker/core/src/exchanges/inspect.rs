@@ -9,7 +9,9 @@ use tidemill_types::exchange::{Binding, BindingRecord, Destination, ExchangeName
 
 use super::{Exchanges, message::check_keys, unknown_exchange};
 use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize, may_describe, require_caller},
+    access::{
+        Permission, RequestContext, Resource, Work, authorize, may_describe, require_caller, sees_binding,
+    },
     api::{
         Header,
         exchanges::{BindingInfo, BindingPage, BindingQuery, ExchangeInfo},
@@ -41,15 +43,6 @@ pub(super) fn record_without_owner(record: &Arc<ExchangeRecord>) -> Arc<Exchange
 
 fn sees_exchange(ctx: &RequestContext, name: &ExchangeName) -> bool {
     may_describe(ctx, Resource::Exchange(name.as_str()))
-}
-
-fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
-    let destination = match &binding.destination {
-        Destination::Queue(name) => Resource::Group(name.as_str()),
-        Destination::Topic(name) => Resource::Topic(name.as_str()),
-        Destination::Exchange(name) => Resource::Exchange(name.as_str()),
-    };
-    sees_exchange(ctx, &binding.source) && may_describe(ctx, destination)
 }
 
 impl Exchanges {

@@ -144,9 +144,6 @@ impl Publisher {
             let (record, hidden_keys) = message::into_record(message, exchanges.node.now_ms());
             let hidden = hidden_keys.as_ref().and_then(|keys| keys.value.as_ref()).map_or(0, Bytes::len);
             let traced = ctx.trace.as_deref().map_or(0, trace::size);
-            if traced > 0 {
-                ctx.principal.charge_work(Work::Inflated(traced));
-            }
             let bytes = record.memory() + hidden + traced;
             let memory = self.reserve(ctx, bytes + COPY_BYTES * destinations).await?;
             let checked = match checked {
@@ -195,15 +192,15 @@ impl Publisher {
         })
     }
 
-    /// Authorizes a message that another publisher will route, and charges the caller for its copies.
+    /// Authorizes a message that another publisher will route, and charges the caller for routing it. Returns its copies.
     pub(super) async fn admit(
         &self,
         ctx: &RequestContext,
         message: &RoutedMessage,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Vec<Target>, RequestError> {
         let targets = self.targets(ctx, message).await?;
         ctx.principal.charge_work(Work::Items(targets.iter().map(Target::destinations).sum()));
-        Ok(())
+        Ok(targets)
     }
 
     /// Validates a message before any copy is stored, for the destinations that cannot be skipped. Returns their topics.

@@ -27,9 +27,22 @@ impl Groups {
         let change = Change::group("declare group", &group)
             .with_fields(Some(&claimed(old.claim.as_ref())), &claimed(Some(&declare.claim)))
             .with_set("topic", &Vec::from_iter(&old.topics), &Vec::from_iter(&declare.topics));
-        let audit = ctx.audit(change.expected_if_different());
+        let audit = ctx.audit(change.expected_if_different()).await;
         let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await;
-        audit.finish_if(declared, |is_changed| *is_changed)
+        audit.finish_if(declared, |is_changed| *is_changed).await
+    }
+
+    /// Whether [`Self::claim_group`] would change nothing. The caller may describe the group.
+    pub(crate) async fn is_claimed_as(
+        &self,
+        ctx: &RequestContext,
+        declare: &Declare,
+    ) -> Result<bool, RequestError> {
+        let stored =
+            self.query_group(ctx, &declare.group, |c, name| c.group(name).map(|g| g.declared.clone()));
+        Ok(stored
+            .await?
+            .is_some_and(|old| old.claim.as_ref() == Some(&declare.claim) && old.topics == declare.topics))
     }
 
     /// Deletes what the coordinator stores about a group. The caller has authorized it.
@@ -40,8 +53,8 @@ impl Groups {
     ) -> Result<(), RequestError> {
         let name = group.clone();
         let exists = self.query_group(ctx, group, |c, name| c.group(name).is_some()).await?;
-        let audit = ctx.audit(Change::group("delete group", group).expected(exists));
-        audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await)
+        let audit = ctx.audit(Change::group("delete group", group).expected(exists)).await;
+        audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await).await
     }
 
     /// Releases the claim on a group, and deletes the group if `release` asks for that.
@@ -74,9 +87,9 @@ impl Groups {
                 }
             }
             let action = if release.delete { "delete group" } else { "release claim" };
-            let audit = ctx.audit(Change::group(action, &group).with("claim uid", &release.uid));
+            let audit = ctx.audit(Change::group(action, &group).with("claim uid", &release.uid)).await;
             let released = self.update_group(ctx, &group, move |c, _| c.release(&release)).await;
-            audit.finish_if(released, |released| *released == Released::Done)
+            audit.finish_if(released, |released| *released == Released::Done).await
         })
     }
 }

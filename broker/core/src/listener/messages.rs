@@ -75,7 +75,7 @@ impl Meter {
     /// `QUOTA_EXCEEDED`.
     pub fn charge_response_part(&self, bytes: u64) -> Result<Option<Pause>, RequestError> {
         if self.traffic.reads {
-            self.principal.charge_sent(bytes);
+            self.principal.charge(Quota::BytesOut, bytes);
         } else if self.traffic.writes || bytes <= SMALL {
             self.principal.charge_without_wait(Quota::BytesOut, bytes);
         } else {

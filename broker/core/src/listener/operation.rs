@@ -14,7 +14,7 @@ use crate::{access::ListenerName, metrics::listeners::ListenerMetrics};
 pub struct Traffic {
     /// Its request is a stream of messages.
     pub streams: bool,
-    /// Its requests carry records.
+    /// Its requests write records.
     pub writes: bool,
     /// Its responses carry data that the quota of bytes out holds back.
     pub reads: bool,

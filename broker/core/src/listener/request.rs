@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{MessageMeter, Meter, Operation, QuotaPolicy, Session};
 use crate::{
-    access::{Credentials, Patience, Pause, Principal, Quota, RequestContext},
+    access::{Bill, Credentials, Patience, Pause, Principal, Quota, RequestContext},
     deadline::Deadline,
     error::RequestError,
 };
@@ -19,6 +19,8 @@ pub struct Request<'a> {
     /// Replaces the operation's name in the audit log.
     audit_name: Option<Arc<str>>,
     principal: Principal,
+    /// `None` if the request gets a bill of its own.
+    bill: Option<Bill>,
     is_forwarded: bool,
     has_waited: bool,
     has_failed: bool,
@@ -41,6 +43,7 @@ impl<'a> Request<'a> {
             operation,
             audit_name: None,
             principal,
+            bill: None,
             is_forwarded: false,
             has_waited: false,
             has_failed: false,
@@ -61,6 +64,12 @@ impl<'a> Request<'a> {
     /// Sets the name in the audit log of an operation that the policy does not list.
     pub fn set_audit_name(&mut self, name: &str) {
         self.audit_name = Some(name.into());
+    }
+
+    /// Puts the request's bytes on a bill that it shares with others, because the broker stores or delivers their records
+    /// together.
+    pub fn share_bill(&mut self, bill: &Bill) {
+        self.bill = Some(bill.clone());
     }
 
     /// Counts the request as failed.
@@ -153,13 +162,14 @@ impl<'a> Request<'a> {
     pub async fn admit(&mut self, bytes: usize, deadline: Deadline) -> Result<Admitted, RequestError> {
         let listener = self.session.listener();
         let traffic = listener.operations.get(self.operation).traffic;
+        self.principal = self.principal.with_bill(self.bill.as_ref());
         let (meter, mut output_pause) = (Meter::new(self.principal.clone(), traffic), None);
         let briefly = || Patience::Until(Deadline::within(MAX_WAIT));
         match listener.quota {
             _ if !meter.is_active() => {}
             QuotaPolicy::Refuse => {
                 let costs = [(Quota::Requests, 1), (Quota::BytesIn, 0), (Quota::BytesOut, 0)];
-                pace(&self.principal, &costs, briefly()).await?;
+                self.principal.await_turn(&costs, briefly()).await?;
                 meter.charge_body(bytes);
             }
             QuotaPolicy::RefuseBeforeBody => {
@@ -176,7 +186,7 @@ impl<'a> Request<'a> {
             QuotaPolicy::Delay => meter.delay(bytes).await,
             // Opening a stream is a request too. Other requests are charged with their message.
             QuotaPolicy::PerMessage if traffic.streams => {
-                pace(&self.principal, &[(Quota::Requests, 1)], Patience::Until(deadline)).await?;
+                self.principal.await_turn(&[(Quota::Requests, 1)], Patience::Until(deadline)).await?;
             }
             QuotaPolicy::PerMessage => {}
         }
@@ -200,12 +210,5 @@ impl Drop for Request<'_> {
 
 async fn await_input(principal: &Principal, max_wait: Duration) -> Result<(), RequestError> {
     let costs = [(Quota::Requests, 0), (Quota::BytesIn, 0)];
-    pace(principal, &costs, Patience::Until(Deadline::within(max_wait))).await
-}
-
-async fn pace(principal: &Principal, costs: &[(Quota, u64)], patience: Patience) -> Result<(), RequestError> {
-    if let Some(pause) = principal.pace(costs, patience)? {
-        pause.await;
-    }
-    Ok(())
+    principal.await_turn(&costs, Patience::Until(Deadline::within(max_wait))).await
 }

@@ -4,12 +4,7 @@ use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression,
 use tidemill_types::trace::TraceContext;
 
 use super::trace;
-use crate::{
-    access::{RequestContext, Work},
-    api::Record,
-    error::RequestError,
-    limits,
-};
+use crate::{access::RequestContext, api::Record, error::RequestError, limits};
 
 /// [`batch`] with as much of the request's trace context as the batch has room for.
 pub(super) fn traced_batch(
@@ -27,9 +22,10 @@ pub(super) fn traced_batch(
     let only_parent = whole.state.is_some().then(|| TraceContext { state: None, ..whole.clone() });
     for context in std::iter::once(whole).chain(only_parent) {
         let mut traced = records.to_vec();
-        let added = traced.iter_mut().map(|record| trace::add(&context, record, usize::MAX)).sum();
+        for record in &mut traced {
+            trace::add(&context, record, usize::MAX);
+        }
         if let Ok(fitting) = batch(&traced, compression, now_ms, max_batch) {
-            ctx.principal.charge_work(Work::Inflated(added));
             return Ok(fitting);
         }
     }

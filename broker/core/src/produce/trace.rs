@@ -5,7 +5,7 @@ use tidemill_record::{BatchBuilder, HEADER_BYTES, HeaderRef, Limits, RESERVED_PR
 use tidemill_types::trace::TraceContext;
 
 use crate::{
-    access::{RequestContext, Work},
+    access::RequestContext,
     api::{Header, Record},
     limits,
 };
@@ -15,13 +15,13 @@ const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;
 /// The most that the copies of `tracestate` may add to one request, in bytes. Beyond it, records get only `traceparent`.
 const MAX_STATE_COPIES_BYTES: usize = 1 << 20;
 
-/// Adds the trace context of `ctx` to the records that stay within `max_batch` bytes, each as a batch of its own. The added bytes
-/// count against the caller's quota.
+/// Adds the trace context of `ctx` to the records that stay within `max_batch` bytes, each as a batch of its own.
 pub(crate) fn add_to_all(ctx: &RequestContext, records: &mut [Record], max_batch: usize) {
     let Some(trace) = &ctx.trace else { return };
     let trace = limited(trace, records.len());
-    let added = records.iter_mut().map(|record| add(&trace, record, max_batch)).sum();
-    ctx.principal.charge_work(Work::Inflated(added));
+    for record in records {
+        add(&trace, record, max_batch);
+    }
 }
 
 /// The context for a request with `count` records.
@@ -36,17 +36,16 @@ pub(crate) fn size(trace: &TraceContext) -> usize {
     TraceContext::PARENT.len() + trace.parent.len() + state
 }
 
-/// Adds both headers, or only `traceparent`, or nothing: as much as fits `max_batch`. Returns the number of added bytes.
-pub(crate) fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) -> usize {
+/// Adds both headers, or only `traceparent`, or nothing: as much as fits `max_batch`.
+pub(crate) fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) {
     let has = |name: &str| record.headers.iter().any(|h| h.key.eq_ignore_ascii_case(name));
     if has(TraceContext::PARENT) {
-        return 0;
+        return;
     }
     let state = trace.state.as_ref().filter(|_| !has(TraceContext::STATE));
     // Some reserved headers must stay the last of their record.
     let first = record.headers.iter().rposition(|h| !h.key.starts_with(RESERVED_PREFIX)).map_or(0, |i| i + 1);
     let headers = [(TraceContext::PARENT, Some(&trace.parent)), (TraceContext::STATE, state)];
-    let mut added = 0;
     for (at, (name, value)) in (first..).zip(headers) {
         let Some(value) = value.filter(|_| record.headers.len() < MAX_HEADERS) else { break };
         record.headers.insert(at, Header { key: name.to_owned(), value: Some(Bytes::clone(value)) });
@@ -54,9 +53,7 @@ pub(crate) fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) -
             record.headers.remove(at);
             break;
         }
-        added += name.len() + value.len();
     }
-    added
 }
 
 fn batch_size(r: &Record) -> usize {
@@ -100,7 +97,7 @@ mod tests {
         assert_eq!(after(parent - 1), "");
         assert_eq!(after(parent + state - 1), "traceparent");
         assert_eq!(after(parent + state), "traceparent tracestate");
-        assert_eq!(add(&trace(), &mut record(&["h"; MAX_HEADERS]), 1 << 20), 0);
+        assert!(!names_after(record(&["h"; MAX_HEADERS]), 1 << 20).contains("traceparent"));
         let long = TraceContext { state: Some(vec![b'a'; 512].into()), ..trace() };
         assert_eq!([2_048, 2_049].map(|count| limited(&long, count).state.is_some()), [true, false]);
     }

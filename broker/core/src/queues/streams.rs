@@ -15,7 +15,7 @@ use tidemill_types::{
 
 use super::{admin::QueueAdmin, base::Base, catalog::Catalog};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    access::{Declaration, Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     admin::Admin,
     api::{QueueAccounts, QueueInfo, QueueState, QueueTopic, STREAMS_LEVEL, StreamRetention},
     error::RequestError,
@@ -132,8 +132,8 @@ impl Streams {
         retention: StreamRetention,
     ) -> BoxFuture<'a, Result<QueueState, RequestError>> {
         Box::pin(async move {
-            let denial = |error| ctx.queue_denial(Permission::Manage, name, error);
-            ctx.require_queue(Permission::Describe, name).map_err(denial)?;
+            let declaration = Declaration::queue(ctx, name);
+            declaration.authorize_lookup()?;
             let group = &group_name(name)?;
             let taken = |by: &str| {
                 RequestError::new(
@@ -157,7 +157,7 @@ impl Streams {
             if self.catalog.stream(group).is_ok() {
                 return self.stream_state(ctx, name).await;
             }
-            ctx.require_queue(Permission::Manage, name)?;
+            declaration.authorize_change()?;
             let is_created = match self.admin.create_topic(ctx, name, 1, &config, false).await {
                 Err(error) if error.code() == ErrorCode::TopicExists => false,
                 result => result.map(|_| true)?,
@@ -174,8 +174,8 @@ impl Streams {
     /// # Errors
     /// `PERMISSION_DENIED`, or `QUEUE_EXISTS` if a queue or a topic has the name.
     pub fn check_new_stream(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
-        ctx.require_queue(Permission::Manage, name)?;
-        authorize(ctx, Permission::Create, Resource::Topic(name))?;
+        Declaration::queue(ctx, name).authorize_change()?;
+        Declaration::topic(ctx, name).authorize_change()?;
         if self.catalog.definition(&group_name(name)?).is_ok() || self.metadata.topic_id_of(name).is_some() {
             let why = format!("cannot create stream {name}: a queue or a topic has this name");
             return Err(RequestError::new(ErrorCode::QueueExists, why));

@@ -25,7 +25,7 @@ use crate::{
     context::{self, FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
     lists::{Inspection, Shapes},
     policy,
-    throttle::{ChargedBytes, ThrottledRequest, ThrottledResponse},
+    throttle::{ThrottledRequest, ThrottledResponse},
 };
 
 /// Health checks need no credentials.
@@ -112,17 +112,12 @@ where
         // A producer that is gone has failed the body.
         drop(producer.try_send(Admission { ctx: ctx.clone(), meter }));
     }
-    let charged = meter.is_active().then(ChargedBytes::default);
-    if let Some(charged) = charged.clone() {
-        body = Body::new(ThrottledRequest::new(
-            body,
-            pending.message_meter(&meter, ctx.deadline),
-            charged,
-            render,
-        ));
+    if meter.is_active() {
+        body = Body::new(ThrottledRequest::new(body, pending.message_meter(&meter, ctx.deadline), render));
     }
     // It holds the memory of the decoded request, so it lives until the response is ready.
-    let inspector = Inspection::of(shapes, head.uri.path(), &ctx, charged, pending.session().memory());
+    let inspector =
+        Inspection::of(shapes, head.uri.path(), &ctx, meter.is_active(), pending.session().memory());
     if let Some(inspector) = &inspector {
         head.extensions.insert(inspector.clone());
     }

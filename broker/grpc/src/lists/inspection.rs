@@ -11,7 +11,7 @@ use tidemill_types::user::{Permission, ResourceKind};
 use tonic::Status;
 
 use super::shape::{Shape, Shapes, for_each_delimited};
-use crate::{policy, throttle::ChargedBytes, typed};
+use crate::{policy, typed};
 
 const PRODUCE: &str = "/tidemill.v1.Producer/Produce";
 const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
@@ -30,8 +30,6 @@ pub(crate) struct Inspection {
     ctx: RequestContext,
     /// `None` for a request without lists.
     shape: Option<Arc<Shape>>,
-    /// `None` for a caller without quotas.
-    charged: Option<ChargedBytes>,
     memory: Arc<SessionMemory>,
     /// The memory of very many headers.
     reserved: Mutex<Option<RequestCharge>>,
@@ -43,15 +41,14 @@ impl Inspection {
         shapes: &Shapes,
         path: &str,
         ctx: &RequestContext,
-        charged: Option<ChargedBytes>,
+        is_metered: bool,
         memory: &Arc<SessionMemory>,
     ) -> Option<Inspector> {
         let shape = shapes.get(path).cloned();
-        (shape.is_some() || charged.is_some()).then(|| {
+        (shape.is_some() || is_metered).then(|| {
             Inspector(Arc::new(Self {
                 ctx: ctx.clone(),
                 shape,
-                charged,
                 memory: memory.clone(),
                 reserved: Mutex::default(),
             }))
@@ -110,9 +107,7 @@ impl Inspection {
 impl Inspect for Inspection {
     fn inspect(&self, message: &[u8]) -> Result<(), Status> {
         let principal = self.ctx.principal();
-        if let Some(charged) = &self.charged {
-            principal.charge_work(Work::Inflated(charged.missing(message.len())));
-        }
+        principal.charge_decoded(message.len());
         let Some(shape) = &self.shape else { return Ok(()) };
         // As the decoder reports it.
         let counts = shape.count(message).map_err(|e| Status::internal(e.to_string()))?;

@@ -11,16 +11,12 @@ use http_body::Frame;
 use tidemill_broker_core::{Pause, RequestError, listener::MessageMeter};
 use tonic::{Status, body::Body};
 
-use super::{
-    ChargedBytes,
-    scanner::{PREFIX, Scanner},
-};
+use super::scanner::{PREFIX, Scanner};
 use crate::request_body::LARGEST;
 
 pub(crate) struct ThrottledRequest {
     inner: Body,
     meter: MessageMeter,
-    charged: ChargedBytes,
     render: fn(RequestError) -> Status,
     scanner: Scanner,
     /// The part of the latest frame that is not passed on yet, and how much of it the scanner has seen.
@@ -31,16 +27,10 @@ pub(crate) struct ThrottledRequest {
 }
 
 impl ThrottledRequest {
-    pub(crate) fn new(
-        inner: Body,
-        meter: MessageMeter,
-        charged: ChargedBytes,
-        render: fn(RequestError) -> Status,
-    ) -> Self {
+    pub(crate) fn new(inner: Body, meter: MessageMeter, render: fn(RequestError) -> Status) -> Self {
         Self {
             inner,
             meter,
-            charged,
             render,
             scanner: Scanner::default(),
             held: Bytes::new(),
@@ -55,7 +45,6 @@ impl ThrottledRequest {
             self.scanned += consumed;
             // The decoder refuses a larger message from its prefix alone.
             let bytes = PREFIX + if length > LARGEST { 0 } else { length };
-            self.charged.add(bytes - PREFIX);
             self.obstacle = self.meter.charge(bytes as u64).transpose();
             if self.obstacle.is_some() {
                 let before = self.scanned.saturating_sub(PREFIX);

@@ -160,7 +160,12 @@ async fn definition(call: &Call, topic: NewTopic) -> Result<(u32, HashMap<String
 
 async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
     let asked = topic.name.clone();
-    call.check_topic(Permission::Create, &asked)?;
+    if validate_only {
+        // It declares nothing. As in Kafka, it also tells the client whether it may create the topic.
+        call.check_topic(Permission::Create, &asked)?;
+    } else {
+        call.broker.admin().admit_new_topic(&call.ctx, &asked).await?;
+    }
     let (partitions, config) = definition(call, topic).await?;
     let (name, stored) = call.broker.admin().validate_topic(&asked, partitions, &config)?;
     let replication_factor = replicas::factor(&stored).into();

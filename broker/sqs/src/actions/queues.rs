@@ -2,10 +2,14 @@
 
 use serde_json::{Map, Value, json};
 use tidemill_broker_core::{
+    Declaration,
     api::{Existing, QueueInfo, QueueSpec, queue_keys},
     quoted,
 };
-use tidemill_types::{ErrorCode, Settings};
+use tidemill_types::{
+    ErrorCode, Settings,
+    user::{Permission, ResourceKind},
+};
 
 use super::{Call, object, tags, unless_empty};
 use crate::{
@@ -39,7 +43,7 @@ const OPTIONAL: [&str; 10] = [
 
 pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let name = params.required("QueueName")?;
-    let attributes = params.string_map("Attributes")?;
+    let mut attributes = params.string_map("Attributes")?;
     let fifo = attributes.iter().find(|(name, _)| name == "FifoQueue");
     let fifo = fifo.map_or(Ok(false), |(name, value)| queue_attributes::boolean(name, value))?;
     address::check_name(&name, fifo)?;
@@ -49,6 +53,12 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
             &name,
             "Names that start with two underscores are reserved",
         ));
+    }
+    let output = json!({ "QueueUrl": call.endpoint.url(&name) });
+    if repeats_hidden_redrive(call, &name, fifo, &attributes).await? {
+        attributes.retain(|(name, _)| name != "RedrivePolicy");
+        let changes = changes(call, &name, fifo, attributes).await?;
+        return check_same(call, &call.queue_named(&name).await?, fifo, &changes).map(|()| output);
     }
     let changes = changes(call, &name, fifo, attributes).await?;
     // Only this action spells the parameter in lower case, and only in JSON.
@@ -61,7 +71,8 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let mut spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
     // After a restore, the attributes that the request names are newer than those of the backup. The others stay, as always.
     let known = call.broker.queues().catalog().known_queue(&call.ctx, &name);
-    if let Some(held) = known.filter(|queue| queue.options.held && queue.fifo == fifo) {
+    let may_change = Declaration::queue(&call.ctx, &name).may_change();
+    if let Some(held) = known.filter(|queue| may_change && queue.options.held && queue.fifo == fifo) {
         let queues = call.broker.queues();
         let changed =
             queues.admin().change_settings(&call.ctx, &name, &changes, Some(&spec.settings)).await?;
@@ -78,7 +89,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
             let queue = call.queue_named(&name).await?;
             check_same(call, &queue, fifo, &changes)?;
             // This creates the queue's own topic again, and fails if another one is missing.
-            if queue.topics.len() < queue.options.topics.len().max(1) {
+            if may_change && queue.topics.len() < queue.options.topics.len().max(1) {
                 let QueueInfo { name, fifo, settings, .. } = queue;
                 let spec = QueueSpec { name, fifo, settings, if_not_exists: true, ..QueueSpec::default() };
                 call.broker.queues().admin().create_queue(&call.ctx, spec).await?;
@@ -86,7 +97,33 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
         }
         Err(error) => return Err(error.into()),
     }
-    Ok(json!({ "QueueUrl": call.endpoint.url(&name) }))
+    Ok(output)
+}
+
+/// Whether the queue exists with the request's `RedrivePolicy`, whose target the caller may not look up. A worker needs no grant
+/// on its dead-letter queue.
+async fn repeats_hidden_redrive(
+    call: &Call,
+    name: &str,
+    fifo: bool,
+    attributes: &[(String, String)],
+) -> Result<bool> {
+    let Some((_, text)) = attributes.iter().find(|(name, _)| name == "RedrivePolicy") else {
+        return Ok(false);
+    };
+    let Some(policy) = RedrivePolicy::parse(text)? else { return Ok(false) };
+    let Some(target) = address::name_in_arn(&policy.arn) else { return Ok(false) };
+    if [ResourceKind::Group, ResourceKind::Topic]
+        .into_iter()
+        .all(|kind| call.ctx.permits(Permission::Describe, kind, target))
+    {
+        return Ok(false);
+    }
+    let [topic, deliveries, _arn] = RedrivePolicy::changes(Some((&policy, target)));
+    let (name, settings) = (name.to_owned(), with(Settings::default(), &[topic, deliveries]));
+    let spec =
+        QueueSpec { name, fifo, settings, existing: Some(Existing::MatchNamed), ..QueueSpec::default() };
+    Ok(call.broker.queues().admin().has_queue(&call.ctx, &spec).await?)
 }
 
 /// Creating an existing queue succeeds if the attributes that the request names have the same values.

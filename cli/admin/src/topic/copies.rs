@@ -1,7 +1,7 @@
 //! More copies than there are bookies: that is allowed, because bookies come and go, and it is said.
 
 use tidemill_cli_common::{error::CliError, output};
-use tidemill_client::Client;
+use tidemill_client::{Client, ErrorCode};
 
 /// The copies that the user asks for by name; the last word counts.
 pub(super) fn given(config: &[(String, String)]) -> Option<usize> {
@@ -11,7 +11,11 @@ pub(super) fn given(config: &[(String, String)]) -> Option<usize> {
 /// Says so when there are fewer bookies than copies that were asked for.
 pub(super) async fn warn(client: &Client, wanted: Option<usize>) -> Result<(), CliError> {
     let Some(wanted) = wanted else { return Ok(()) };
-    let status = client.admin().cluster_status().await?;
+    let status = match client.admin().cluster_status().await {
+        // Declaring a topic needs no grant on the cluster.
+        Err(error) if error.code == Some(ErrorCode::PermissionDenied) => return Ok(()),
+        status => status?,
+    };
     let bookies = status.members.iter().filter(|m| m.role == "bookie" && m.live).count();
     if bookies < wanted {
         output::note(&format!(

@@ -302,3 +302,29 @@ async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn describe_is_enough_to_repeat_the_declaration_of_a_group() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let app = secure.user("app", &["describe:group:billing"]).await?;
+    let mut groups = GroupsClient::new(secure.channel().await?);
+    let mut declare = async |token: &str, uid: &str| -> Result<Result<bool, Status>> {
+        let claim = Some(v1::GroupClaim { uid: uid.into(), owner: "billing".into() });
+        let request = v1::DeclareGroupRequest { group: "billing".into(), claim, ..Default::default() };
+        let began = Instant::now();
+        loop {
+            match groups.declare_group(with_token(token, request.clone())?).await {
+                // The coordinator is still loading.
+                Err(status) if status.code() == Code::Unavailable && began.elapsed() < LIMIT => {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+                result => return Ok(result.map(|response| response.get_ref().changed)),
+            }
+        }
+    };
+    assert_denied(declare(&app, "first").await?, "manage:group:billing");
+    assert!(declare(&secure.admin, "first").await??);
+    assert!(!declare(&app, "first").await??);
+    assert_denied(declare(&app, "second").await?, "manage:group:billing");
+    Ok(())
+}

@@ -12,9 +12,13 @@ use crate::{
     api::{
         Record,
         exchanges::{CopyHook, Deduplication, PublishTarget, RoutedMessage},
-        fifo::{FifoMessage, fifo_sequence_number},
+        fifo::{FifoEnvelope, FifoMessage, fifo_sequence_number},
     },
-    queues::{FIFO_WINDOW_MS, RESERVED_PREFIX, sends::once},
+    metrics::usage::content_bytes,
+    queues::{
+        FIFO_WINDOW_MS, RESERVED_PREFIX,
+        sends::{copies::Target, once},
+    },
 };
 
 /// Covers the fixed fields of a message, and the names and IDs, which have limits.
@@ -56,7 +60,7 @@ pub(super) fn add_envelope(entry: Arc<Entry<FifoMessage>>) -> CopyHook {
     let body: OnceLock<Bytes> = OnceLock::new();
     Arc::new(move |arguments: &Settings, copy: &mut Record| {
         let envelope = &entry.message.envelope;
-        if arguments.get(SUBSCRIPTION_ARGUMENT).is_none() || arguments.get(&envelope.raw_argument).is_some() {
+        if is_raw(envelope, arguments) {
             return;
         }
         let complete = || {
@@ -66,4 +70,18 @@ pub(super) fn add_envelope(entry: Arc<Entry<FifoMessage>>) -> CopyHook {
         copy.value = Some(body.get_or_init(complete).clone());
         copy.headers.retain(|h| h.key == envelope.kept_header || h.key.starts_with(RESERVED_PREFIX));
     })
+}
+
+/// Whether a binding with these arguments gets the record without its envelope.
+fn is_raw(envelope: &FifoEnvelope, arguments: &Settings) -> bool {
+    arguments.get(SUBSCRIPTION_ARGUMENT).is_none() || arguments.get(&envelope.raw_argument).is_some()
+}
+
+/// The size of the message's `copies`, without the headers that the broker adds.
+pub(super) fn stored_bytes(message: &FifoMessage, copies: &[Target]) -> u64 {
+    let FifoMessage { record, envelope, .. } = message;
+    let raw = content_bytes(record.key.as_deref(), record.value.as_deref(), &record.headers);
+    let wrapped = (envelope.start.len() + envelope.end.len()) as u64;
+    let routes = copies.iter().filter_map(Target::route);
+    routes.map(|route| if is_raw(envelope, &route.binding.arguments) { raw } else { wrapped }).sum()
 }

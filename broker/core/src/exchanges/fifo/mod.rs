@@ -25,7 +25,7 @@ use tidemill_types::{
 pub(super) use self::{machine::FifoMachine, owed::Owed};
 use super::{Exchanges, unknown_exchange};
 use crate::{
-    access::RequestContext,
+    access::{Quota, RequestContext},
     api::fifo::{FIFO_TOPIC_ID, FifoMessage, FifoReceipt},
     coordinator,
     error::RequestError,
@@ -111,7 +111,9 @@ impl Exchanges {
             for message in &mut messages {
                 message.deduplication.id =
                     Some(once::id_of(&message.record, message.deduplication.id.take()));
-                publisher.admit(ctx, &message::routed(topic, message)).await?;
+                let copies = publisher.admit(ctx, &message::routed(topic, message)).await?;
+                // The topic's coordinator stores and counts them later, and does not know the user.
+                ctx.principal.charge_records(Quota::BytesIn, message::stored_bytes(message, &copies));
             }
             let attempt = |_: bool| self.order(ctx, topic, &messages);
             RETRIES.run(ctx.deadline, self.node.stopping(), attempt).await

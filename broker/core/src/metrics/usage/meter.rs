@@ -1,4 +1,4 @@
-//! Counts a request's records. A request looks its counters up once, and then only adds to atomics.
+//! Counts a request's records, and charges them to its user's quota. A request looks its counters up once, and then only adds to atomics.
 
 use std::{
     collections::HashMap,
@@ -13,7 +13,10 @@ use tidemill_ledger::Locality;
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::BatchHeader;
 
-use crate::api::{FetchedPartition, Record, TransferCounts};
+use crate::{
+    access::{Principal, Quota},
+    api::{FetchedPartition, Record, TransferCounts},
+};
 
 /// For what was written and then for what was read: the records, and the bytes of each of [`LOCALITIES`].
 pub(crate) type Amounts = [u64; 8];
@@ -34,6 +37,13 @@ impl Direction {
         match self {
             Self::Written => 0,
             Self::Read => 4,
+        }
+    }
+
+    fn quota(self) -> Quota {
+        match self {
+            Self::Written => Quota::BytesIn,
+            Self::Read => Quota::BytesOut,
         }
     }
 
@@ -87,17 +97,35 @@ impl Cells {
     }
 }
 
-/// Counts the records that one user writes to one partition, or reads from it. The default counts nothing.
+/// Counts the records that one user writes to one partition, or reads from it, and charges the same bytes to the user's quota.
+/// The default does neither.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UsageMeter(Option<(Direction, Locality, [Arc<Cell>; 2])>);
+pub(crate) struct UsageMeter(Option<Counting>);
+
+#[derive(Clone, Debug)]
+struct Counting {
+    direction: Direction,
+    locality: Locality,
+    cells: [Arc<Cell>; 2],
+    /// `None` for a caller that cannot have quotas.
+    payer: Option<Principal>,
+}
 
 impl UsageMeter {
-    pub(super) fn new(direction: Direction, locality: Locality, cells: [Arc<Cell>; 2]) -> Self {
-        Self(Some((direction, locality, cells)))
+    pub(super) fn new(
+        user: &Principal,
+        direction: Direction,
+        locality: Locality,
+        cells: [Arc<Cell>; 2],
+    ) -> Self {
+        Self(Some(Counting { direction, locality, cells, payer: user.is_metered().then(|| user.clone()) }))
     }
 
     pub(crate) fn count(&self, records: u64, bytes: u64) {
-        let Some((direction, locality, cells)) = &self.0 else { return };
+        let Some(Counting { direction, locality, cells, payer }) = &self.0 else { return };
+        if let Some(payer) = payer {
+            payer.charge_records(direction.quota(), bytes);
+        }
         let offset = match locality {
             Locality::SameZone => 1,
             Locality::CrossZone => 2,
@@ -159,7 +187,8 @@ mod tests {
     #[test]
     fn a_cell_is_freed_only_when_it_is_idle_and_has_no_meter() {
         let (topics, users) = (Cells::default(), Cells::default());
-        let meter = UsageMeter::new(Direction::Read, Locality::CrossZone, [topics.get("t"), users.get("u")]);
+        let cells = [topics.get("t"), users.get("u")];
+        let meter = UsageMeter::new(&Principal::SYSTEM, Direction::Read, Locality::CrossZone, cells);
         assert!(topics.collect().is_empty());
         meter.count(2, 30);
         drop(meter);

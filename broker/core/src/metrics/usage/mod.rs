@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request ──> UsageMeter ──> cells ── each scrape and sample ──> counters by topic, user and tenant ──> Prometheus
-//!                                                           └──> recent amounts ──> Statistics
+//!                 └──> the user's quota                     └──> recent amounts ──> Statistics
 //! ```
 //!
 //! Only the broker that serves the client counts, because only it knows the user. A forwarded request therefore counts once.
@@ -119,18 +119,18 @@ impl Collected {
 impl UsageMetrics {
     pub(crate) fn meter(
         &self,
-        user: &Principal,
+        principal: &Principal,
         place: Place<'_>,
         direction: Direction,
         locality: Locality,
     ) -> UsageMeter {
-        let user = user.login_name();
+        let user = principal.login_name();
         let place = match place {
             Place::Topic(name) => self.0.topics.get(name),
             Place::TemporaryQueue(name) if is_generated_queue_name(name) => self.0.generated_queues.get(user),
             Place::TemporaryQueue(name) => self.0.temporary_queues.get(name),
         };
-        UsageMeter::new(direction, locality, [place, self.0.users.get(user)])
+        UsageMeter::new(principal, direction, locality, [place, self.0.users.get(user)])
     }
 
     pub(crate) fn set_limit(&self, max_series: u32) {

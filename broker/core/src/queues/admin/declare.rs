@@ -9,7 +9,9 @@ use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
 
 use super::{QueueAdmin, restored::declared_over, stored::exists};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize_or_manage, permits, require_caller},
+    access::{
+        Declaration, Permission, RequestContext, Resource, authorize_or_manage, permits, require_caller,
+    },
     api::{DeclaredName, QueueDeclaration, QueueInfo, QueueSpec, QueueState},
     audit,
     error::{RequestError, quoted},
@@ -130,8 +132,7 @@ impl QueueAdmin {
                     group_name(&format!("{prefix}{:032x}", u128::from_be_bytes(credential::random()?)))?
                 }
             };
-            let denial = |error| ctx.queue_denial(Permission::Manage, name.as_str(), error);
-            ctx.require_queue(Permission::Describe, name.as_str()).map_err(denial)?;
+            Declaration::queue(ctx, name.as_str()).authorize_lookup()?;
             self.catalog.check_declare_level(ctx).await?;
             let declared = &Declared { settings: settings(&declaration)?, name, sharing };
             let is_given = matches!(declaration.name, DeclaredName::Given(_));
@@ -154,8 +155,7 @@ impl QueueAdmin {
     ) -> Result<Option<QueueInfo>, RequestError> {
         require_caller(ctx)?;
         let name = group_name(name)?;
-        let denial = |error| ctx.queue_denial(Permission::Manage, name.as_str(), error);
-        ctx.require_queue(Permission::Describe, name.as_str()).map_err(denial)?;
+        Declaration::queue(ctx, name.as_str()).authorize_lookup()?;
         let settings = settings(declaration)?;
         if let Ok(queue) = self.catalog.definition(&name) {
             let current = &queue.record.config.settings;
@@ -165,7 +165,7 @@ impl QueueAdmin {
             }
             return Ok(Some(queue.info_for(ctx, &self.catalog)));
         }
-        ctx.require_queue(Permission::Manage, name.as_str())?;
+        Declaration::queue(ctx, name.as_str()).authorize_change()?;
         let config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
         validate(&name, &config)?;
         authorize_config(ctx, &name, None, &config)?;
@@ -264,7 +264,7 @@ impl QueueAdmin {
             if !(queue.options.held || is_lost)
                 || queue.is_temporary()
                 || declared.sharing.is_some()
-                || ctx.require_queue(Permission::Manage, name.as_str()).is_err()
+                || !Declaration::queue(ctx, name.as_str()).may_change()
             {
                 return Ok(queue);
             }
@@ -321,10 +321,10 @@ impl QueueAdmin {
             self.metadata.existing_topic(ctx, keys::DEAD_LETTER_TOPIC, dead).await?;
         }
         // The queue of a direct reply-to is part of a channel, and nobody declares it.
-        let audit =
-            ctx.audit_each([(sharing != Sharing::Reply).then(|| audit::groups::temporary(name, &config))]);
+        let change = (sharing != Sharing::Reply).then(|| audit::groups::temporary(name, &config));
+        let audit = ctx.audit_temporary(self.node.temporary_lines(), change);
         let created = self.temporary.create_temporary(ctx, name, sharing, config.settings).await;
-        if !audit.finish_if(created, |is_new| *is_new)? {
+        if !audit.finish_if(created, |is_new| *is_new).await? {
             return Err(exists(name, "a consumer group has this name"));
         }
         self.catalog.definition(name)

@@ -4,6 +4,7 @@ mod chosen;
 mod closing;
 mod declare;
 pub(super) mod delete;
+mod existing;
 mod inspect;
 mod mirrored;
 mod pause;

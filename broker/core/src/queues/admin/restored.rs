@@ -4,25 +4,36 @@ use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, deletions, keys, visible_settings};
-use tidemill_types::{GroupConfig, GroupName, Settings};
+use tidemill_types::{GroupConfig, GroupName, Settings, TopicConfig, protection::TOPIC_KEY};
 
 use super::{QueueAdmin, stored::topic_config};
 use crate::{
-    access::RequestContext,
+    access::{RequestContext, keep_protection},
     error::RequestError,
     queues::catalog::{policy::with_policies, restored::had_cleanup},
 };
 
-/// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection, and the keys that `is_kept`
-/// selects, unless the declaration has them.
+/// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection. It also keeps the keys that
+/// `is_kept` selects, unless the declaration has them.
 pub(super) fn declared_over(old: &Settings, declared: &Settings, is_kept: &dyn Fn(&str) -> bool) -> Settings {
     let old = visible_settings(old);
-    let mut new: Settings =
-        old.iter().filter(|(key, _)| *key == keys::DELETION_PROTECTION || is_kept(key)).collect();
+    let mut new: Settings = old.iter().filter(|(key, _)| is_kept(key)).collect();
     for (key, value) in declared.iter() {
         new.set(key, Some(value.to_owned()));
     }
+    keep_protection(&mut new, &old, keys::DELETION_PROTECTION);
     new
+}
+
+/// The `changes` that a declaration makes to a topic with the configuration `old`, which must not lift its protection.
+pub(super) fn with_protection(
+    old: &TopicConfig,
+    mut changes: HashMap<String, String>,
+) -> HashMap<String, String> {
+    if old.is_protected() {
+        changes.insert(TOPIC_KEY.to_owned(), true.to_string());
+    }
+    changes
 }
 
 impl QueueAdmin {
@@ -48,7 +59,7 @@ impl QueueAdmin {
             let Some(topic) = topic.filter(|_| self.is_lost_queue_topic(name, overrides)) else {
                 return Ok(());
             };
-            let changes = topic_config(overrides);
+            let changes = with_protection(&topic.config, topic_config(overrides));
             self.admin.admit_config(ctx, name, &changes).await?;
             let config = self.admin.validate_topic_changes(topic.config.clone(), &changes)?;
             self.catalog.confirm_topic(ctx, &topic, config, false).await
@@ -119,5 +130,7 @@ mod tests {
         let declared: Settings = [(keys::TTL, "9")].into_iter().collect();
         let expected: Settings = kept.into_iter().chain([(keys::TTL, "9")]).collect();
         assert_eq!(declared_over(&old, &declared, &keys::is_opaque), expected);
+        let unprotected: Settings = declared.iter().chain([(keys::DELETION_PROTECTION, "false")]).collect();
+        assert_eq!(declared_over(&old, &unprotected, &keys::is_opaque), expected);
     }
 }

@@ -9,9 +9,15 @@ use tidemill_types::{
     meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
 };
 
-use super::{QueueAdmin, restored::declared_over};
+use super::{
+    QueueAdmin,
+    existing::check_accepted,
+    restored::{declared_over, with_protection},
+};
 use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize, authorize_or_manage},
+    access::{
+        Declaration, Permission, RequestContext, Resource, Steps, Work, authorize, authorize_or_manage,
+    },
     api::{Existing, QueueAccounts, QueueInfo, QueueSpec, QueueStats},
     audit::Change,
     error::{RequestError, quoted},
@@ -53,26 +59,11 @@ pub(super) fn exists(name: &GroupName, what: &str) -> RequestError {
     )
 }
 
-/// Fails unless the queue `old`, whose mode or settings differ from those of `spec`, satisfies that request.
-fn accept_changed(name: &GroupName, old: &GroupConfig, spec: &QueueSpec) -> Result<(), RequestError> {
-    let Some(existing) = spec.existing else { return Err(exists(name, "it exists with other settings")) };
-    if spec.fifo != (old.mode == GroupMode::FifoQueue) {
-        let what = if spec.fifo { "it exists and is not FIFO" } else { "it exists and is FIFO" };
-        return Err(exists(name, what));
-    }
-    match spec.settings.iter().find(|(key, value)| old.settings.get(key) != Some(*value)) {
-        Some((key, value)) if existing == Existing::MatchNamed => Err(exists(
-            name,
-            &format!("it exists with another value of {} than {}", quoted(key), quoted(value)),
-        )),
-        _ => Ok(()),
-    }
-}
-
 impl QueueAdmin {
     /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
     /// queue reads that. Repeating the request completes one that failed halfway. A queue that a restore holds takes the settings of
-    /// the request. It is released unless a limit or policy that the request does not name would then remove messages.
+    /// the request. It is released unless a limit or policy that the request does not name would then remove messages. It needs
+    /// the grants of a [`Declaration`].
     ///
     /// # Errors
     /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, an invalid name or setting, or a compacted topic.
@@ -82,7 +73,14 @@ impl QueueAdmin {
         spec: QueueSpec,
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
-            let (queue, needs_owner) = self.create_stored(ctx, spec).await?;
+            let steps = Steps {
+                change: self.create_stored(ctx, spec.clone()),
+                // Another request may just have created it.
+                confirm: Box::pin(async {
+                    Ok(self.accepted_queue(ctx, &spec).await?.map(|queue| (queue, true)))
+                }),
+            };
+            let (queue, needs_owner) = Declaration::queue(ctx, &spec.name).run(steps).await?;
             // The caller may write to the topic next, with a request that it does not retry.
             let topic = queue
                 .topics
@@ -151,7 +149,7 @@ impl QueueAdmin {
                     if old.config.mode != mode
                         || visible_settings(&old.config.settings) != config.settings =>
                 {
-                    accept_changed(&name, &old.config, &spec)?;
+                    check_accepted(&name, &old.config, &spec)?;
                     return Ok((self.catalog.stored_definition(&name)?, false));
                 }
                 Some(_) if !may_exist => return Err(exists(&name, "it exists")),
@@ -233,8 +231,8 @@ impl QueueAdmin {
                     // Another request was faster.
                     Err(e) => match self.groups.group_config(ctx, &name).await? {
                         Some(other) if may_exist && other.config == config => {}
-                        Some(other) if spec.existing.is_some() && is_queue(&other) => {
-                            accept_changed(&name, &other.config, &spec)?;
+                        Some(other) if may_exist && is_queue(&other) => {
+                            check_accepted(&name, &other.config, &spec)?;
                         }
                         Some(_) => return Err(exists(&name, "it exists")),
                         None => return Err(e),
@@ -263,8 +261,11 @@ impl QueueAdmin {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let topic = self.catalog.unclaimed_topic(&spec.name).filter(|topic| topic.config.is_held());
-            if !spec.topic_config.is_empty() && topic.is_some_and(|t| self.catalog.deletes_on_ack(t.id)) {
-                self.admin.alter_topic(ctx, &spec.name, None, &spec.topic_config).await?;
+            if let Some(topic) = topic.filter(|t| self.catalog.deletes_on_ack(t.id))
+                && !spec.topic_config.is_empty()
+            {
+                let changes = with_protection(&topic.config, spec.topic_config.clone());
+                self.admin.alter_topic(ctx, &spec.name, None, &changes).await?;
             }
             let is_partial = spec.existing.is_some();
             let settings =
@@ -406,9 +407,9 @@ impl QueueAdmin {
             let queue = self.catalog.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             queue.check_owner(ctx)?;
-            let audit = ctx.audit(Change::group("purge queue", name));
+            let audit = ctx.audit(Change::group("purge queue", name)).await;
             let purged = self.calls.call_queue(ctx, queue.name(), Purge).await;
-            let purged = audit.finish_with(purged, |count, change| change.with("messages", count))?;
+            let purged = audit.finish_with(purged, |count, change| change.with("messages", count)).await?;
             // In the other order, the ID of a message that is sent in between would outlive it.
             Box::pin(self.configs.reset_deduplication(ctx, &queue)).await?;
             Ok(purged)
@@ -436,10 +437,11 @@ impl QueueAdmin {
             queue.check_stored("redrive")?;
             let destination = self.redrive_destination(ctx, name, destination).await?;
             let audit = ctx
-                .audit(Change::group("redrive queue", name).with_some("destination", destination.as_ref()));
+                .audit(Change::group("redrive queue", name).with_some("destination", destination.as_ref()))
+                .await;
             let redrive = Redrive { destination, max: max.unwrap_or(u64::MAX) };
             let moved = self.calls.call_queue(ctx, queue.name(), redrive).await;
-            let moved = audit.finish_with(moved, |count, change| change.with("messages", count))?;
+            let moved = audit.finish_with(moved, |count, change| change.with("messages", count)).await?;
             ctx.principal.charge_work(Work::Items(usize::try_from(moved).unwrap_or(usize::MAX)));
             Ok(moved)
         })

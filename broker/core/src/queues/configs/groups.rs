@@ -4,12 +4,12 @@
 use futures::future::BoxFuture;
 use tidemill_group::Declare;
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version, hold::RESTORE_HOLD,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, TopicName, Version, hold::RESTORE_HOLD,
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, permits},
     api::GroupSpec,
     error::RequestError,
     names::check_not_generated,
@@ -142,7 +142,8 @@ impl GroupConfigs {
         })
     }
 
-    /// Claims a group and applies its desired state. Returns the version of its configuration and whether anything changed.
+    /// Claims a group and applies its desired state. Returns the version of its configuration and whether anything changed. It
+    /// needs the grants of a [`Declaration`].
     ///
     /// # Errors
     /// Another claim holds the group, or another broker coordinates it.
@@ -154,25 +155,55 @@ impl GroupConfigs {
         Box::pin(async move {
             let GroupSpec { group, claim, from_uid, topics, config } = spec;
             let config = without_hold(config);
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
-            for topic in &topics {
-                authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
-            }
-            self.check_group_config(ctx, &group, &config).await?;
-            let declare =
-                Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
-            let declared = self.groups.claim_group(ctx, declare).await?;
+            let declare = Declare { group, claim, from_uid, topics: topics.into_iter().collect() };
+            let steps = Steps {
+                change: Box::pin(self.apply_group(ctx, &declare, &config)),
+                confirm: Box::pin(self.confirm_group(ctx, &declare, &config)),
+            };
+            let declared = Declaration::group(ctx, declare.group.as_str()).run(steps).await?;
             let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
-            let (mut version, merged) = self.groups.merge_group_config(ctx, &group, config).await?;
-            let configured = merged.is_some();
-            if let Some(config) = merged {
-                let config = self.with_share_owner(ctx, &group, config).await?;
-                version = self.store_config(ctx, &group, version, config).await?;
-                version = self.confirm(ctx, &group, version).await?;
-            }
-            self.sends.fix_declared_start(ctx, &group, queue_start).await?;
-            Ok((version, declared || configured))
+            self.sends.fix_declared_start(ctx, &declare.group, queue_start).await?;
+            Ok(declared)
         })
+    }
+
+    async fn apply_group(
+        &self,
+        ctx: &RequestContext,
+        declare: &Declare,
+        config: &GroupConfig,
+    ) -> Result<(Version, bool), RequestError> {
+        let group = &declare.group;
+        self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+        for topic in &declare.topics {
+            authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
+        }
+        self.check_group_config(ctx, group, config).await?;
+        let declared = self.groups.claim_group(ctx, declare.clone()).await?;
+        let (mut version, merged) = self.groups.merge_group_config(ctx, group, config.clone()).await?;
+        let configured = merged.is_some();
+        if let Some(config) = merged {
+            let config = self.with_share_owner(ctx, group, config).await?;
+            version = self.store_config(ctx, group, version, config).await?;
+            version = self.confirm(ctx, group, version).await?;
+        }
+        Ok((version, declared || configured))
+    }
+
+    /// The result of [`Self::apply_group`] if that would change nothing.
+    async fn confirm_group(
+        &self,
+        ctx: &RequestContext,
+        declare: &Declare,
+        config: &GroupConfig,
+    ) -> Result<Option<(Version, bool)>, RequestError> {
+        let is_visible =
+            |topic: &TopicName| permits(ctx, Permission::Describe, Resource::Topic(topic.as_str()));
+        if !declare.topics.iter().all(is_visible) || !self.groups.is_claimed_as(ctx, declare).await? {
+            return Ok(None);
+        }
+        let (version, merged) = self.groups.merge_group_config(ctx, &declare.group, config.clone()).await?;
+        Ok(merged.is_none().then_some((version, false)))
     }
 
     /// Deletes a group's offsets and then its configuration. It also deletes a group that has only a configuration left.

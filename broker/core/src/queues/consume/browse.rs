@@ -5,7 +5,7 @@ use tidemill_queue::INSPECTION_LEVEL;
 
 use super::Consumers;
 use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize},
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
     api::{BrowseQueueRequest, MessagePage},
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
@@ -24,7 +24,8 @@ impl Consumers {
     /// queue is on exactly one page, whatever happens to others in between.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, an invalid request, or the coordinator or a partition did not respond in time.
+    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, `QUOTA_EXCEEDED`, an invalid request, or the coordinator or a partition did not
+    /// respond in time.
     pub fn browse_queue<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -46,12 +47,14 @@ impl Consumers {
             let queue = self.catalog.find_queue(ctx, &request.queue).await?;
             authorize_reader(ctx, &queue)?;
             self.metadata.check_level(ctx, "pages of a queue's messages", INSPECTION_LEVEL).await?;
+            let _turn = ReadTurn::wait(ctx, Patience::Until(ctx.deadline)).await?;
             let page = self.calls.call_queue(ctx, queue.name(), browse).await?;
             // The queue may have got another topic since the request was authorized.
             for listed in &page.messages {
                 authorize(ctx, Permission::Read, Resource::Topic(&listed.message.topic))?;
             }
             ctx.principal.charge_work(Work::Items(page.messages.len()));
+            ctx.principal.charge_read(page.messages.iter().map(|m| m.message.body.len()).sum());
             Ok(page)
         })
     }

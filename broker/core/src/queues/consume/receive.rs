@@ -180,7 +180,7 @@ impl Consumers {
         }
     }
 
-    /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out, and charges what it receives.
+    /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out.
     /// The caller [keeps](UnsentLeases::keep) the leases when it sends the messages.
     ///
     /// # Errors
@@ -198,9 +198,7 @@ impl Consumers {
                 valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
                 invalid => invalid,
             };
-            let (received, leases) = turn.long_poll(self.lease(ctx, request)).await?;
-            ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
-            Ok((received, leases))
+            turn.long_poll(self.lease(ctx, request)).await
         })
     }
 
@@ -277,6 +275,7 @@ impl Consumers {
             authorize_reader(ctx, &queue)?;
             let received = self.calls.call_queue(ctx, queue.name(), Peek(max)).await?;
             authorize_messages(ctx, &received)?;
+            ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
             Ok(received.messages)
         })
     }
@@ -299,9 +298,9 @@ impl Consumers {
             self.catalog.check_declare_level(ctx).await?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_reader(ctx, &queue)?;
-            let audit = ctx.audit(Change::group("purge queue", queue.name()));
+            let audit = ctx.audit(Change::group("purge queue", queue.name())).await;
             let purged = self.calls.call_queue(ctx, queue.name(), PurgeWaiting).await;
-            audit.finish_with(purged, |count, change| change.with("messages", count))
+            audit.finish_with(purged, |count, change| change.with("messages", count)).await
         })
     }
 }

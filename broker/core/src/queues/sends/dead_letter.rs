@@ -10,10 +10,11 @@ use tokio::time::Instant;
 
 use super::Sends;
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Patience, Permission, Quota, RequestContext, Resource, authorize},
     api::{DeadLetterRequest, Record},
     error::{RequestError, quoted},
     metadata::Topic,
+    metrics::usage::content_bytes,
     names::group_name,
     produce::LengthCheck,
     queues::{
@@ -28,7 +29,8 @@ impl Sends {
     /// It commits nothing, and a repetition writes another copy with the same message ID.
     ///
     /// # Errors
-    /// The request is invalid, the record cannot be read, or as [`Messages::publish`](crate::Messages::publish).
+    /// The request is invalid, the record cannot be read, `QUOTA_EXCEEDED`, or as
+    /// [`Messages::publish`](crate::Messages::publish).
     pub fn publish_dead_letter<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -74,6 +76,9 @@ impl Sends {
             if target.schemas.is_some() {
                 self.check_copy_schema(limited, &target, &letter, Instant::now()).await?;
             }
+            // The record takes its turn as if the client had sent it, or parallel requests would all pass before one is counted.
+            let bytes = content_bytes(letter.key.as_deref(), letter.value.as_deref(), &letter.headers);
+            ctx.principal.await_turn(&[(Quota::BytesIn, bytes)], Patience::Until(ctx.deadline)).await?;
             // A request with one record fails as a whole if that record does.
             self.messages.publish_with(ctx, &target.name, vec![letter], LengthCheck::Needed).await?;
             Ok(true)

@@ -11,7 +11,7 @@ use tidemill_types::{
 
 use super::{Streams, info, policies::with_policy};
 use crate::{
-    access::{Permission, RequestContext, Resource, permits},
+    access::{Declaration, Permission, RequestContext, Resource, permits},
     error::RequestError,
     metadata::streams::{STREAM_SETTING, is_stream},
     queues::catalog::restored::had_cleanup,
@@ -37,7 +37,7 @@ impl Streams {
             let Some(topic) = topic.filter(|t| t.config.is_held() || t.config.is_unknown()) else {
                 return Ok(());
             };
-            if ctx.require_queue(Permission::Manage, name.as_str()).is_err()
+            if !Declaration::queue(ctx, name.as_str()).may_change()
                 || !permits(ctx, Permission::Manage, Resource::Topic(name.as_str()))
             {
                 return Ok(());
