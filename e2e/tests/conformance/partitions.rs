@@ -61,6 +61,24 @@ fn a_failing_and_a_paused_partition_hold_up_no_other_and_are_shown() -> Result<(
     })
 }
 
+/// A program for 0.4.0 may take consecutive calls of its error callback for the attempts at one record.
+#[test]
+fn with_only_an_error_callback_a_record_is_retried_before_any_other() -> Result<()> {
+    on_small_cluster(|session| {
+        let topic = session.topic("orders", "--partitions 4")?;
+        session.produce_in_turn(&topic, 0..40, 4)?;
+        // A partition needs more than one turn, so the others still have records when the first of partition 1 fails.
+        let arguments =
+            json!({"retry": true, "handler_ms": 20, "fail_value": "1", "fail_times": FAILURES - 1});
+        let mut consumer = session.consume(&topic, arguments)?;
+        consumer.wait_for(40, "handled")?;
+        consumer.terminate()?;
+        let values: Vec<&str> = consumer.events().iter().map(|event| event.value.as_str()).collect();
+        ensure!(values.windows(FAILURES).any(|calls| calls == ["1"; FAILURES]), "the calls were {values:?}");
+        check_exactly_once(session, &topic, &[consumer], 40)
+    })
+}
+
 /// All languages read one topic, because its partitions are the slow part.
 #[test]
 fn a_stuck_partition_among_a_thousand_leaves_its_backlog_on_the_broker() -> Result<()> {
