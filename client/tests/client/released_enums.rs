@@ -103,6 +103,12 @@ match_exhaustively! {
     v1::SubjectMode { Unspecified, ReadWrite, ReadOnly, Import }
 }
 
+// Those that commit c398ddd7 added.
+match_exhaustively! {
+    v1::IfExists { Unspecified, MatchNamed, Keep }
+    v1::PartitionAction { Unspecified, Pause, BackOff, Resume, Release }
+}
+
 #[test]
 fn every_error_code_takes_the_arm_of_its_wire_name() {
     assert_eq!(ErrorCode::ALL.len(), 68);

@@ -40,7 +40,7 @@ fn fill(cluster: &mut Cluster) -> Result<()> {
 #[ignore = "adds a folder to e2e/releases; run it once per release"]
 fn record_this_commit() -> Result<()> {
     let run = |command: &mut Command| tidemill_e2e::run(command, b"", LIMIT)?.ok();
-    let commit = run(Command::new("git").args(["rev-parse", "--short=7", "HEAD"]))?.stdout;
+    let commit = run(Command::new("git").args(["rev-parse", "--short=8", "HEAD"]))?.stdout;
     let release = releases_dir().join(commit.trim());
     fs::create_dir(&release)?;
     fs::write(release.join("api.binpb"), api::current()?.encode_to_vec())?;
