@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tidemill_metadata::FollowedTable;
 use tidemill_runtime::background::Next;
 use tidemill_types::{
-    BrokerListeners, Endpoint, LISTENERS_LEVEL, MemberId, SessionId,
+    BrokerListeners, Endpoint, LISTENERS_LEVEL, Member, MemberId, SessionId,
     meta::{ControlAction, ControlAnswer, ControlQuery},
 };
 use tokio::{sync::watch, time::Instant};
@@ -39,7 +39,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of one attempt to publish the addresses.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A live broker as the clients of one listener reach it.
+/// A broker as the clients of one listener reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerAddress {
     /// Its numeric id, which never changes.
@@ -50,6 +50,15 @@ pub struct ListenerAddress {
     pub zone: String,
     /// Its address on this listener.
     pub endpoint: Endpoint,
+}
+
+/// The brokers of one listener. Every broker finds the same.
+#[derive(Clone, Debug, Default)]
+pub struct ListenerBrokers {
+    /// Those that serve clients, in order of id.
+    pub live: Vec<ListenerAddress>,
+    /// Those that went down recently and are expected back, with their last addresses. The latest comes first.
+    pub offline: Vec<ListenerAddress>,
 }
 
 /// The addresses of all brokers' named listeners.
@@ -148,10 +157,15 @@ impl Directory {
 
     /// The live brokers that have the request's listener, in order of id.
     pub fn listener_addresses<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Vec<ListenerAddress>> {
+        Box::pin(async move { self.listener_brokers(ctx).await.live })
+    }
+
+    /// The live and the offline brokers that have the request's listener.
+    pub fn listener_brokers<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, ListenerBrokers> {
         Box::pin(async move {
-            let (addresses, is_complete) = self.cached_addresses(ctx.listener);
+            let (brokers, is_complete) = self.cached_addresses(ctx.listener);
             if is_complete {
-                return addresses;
+                return brokers;
             }
             let now = Instant::now();
             let refresh = self.addresses.refresh(now.checked_sub(MAX_AGE).unwrap_or(now), Duration::ZERO);
@@ -164,23 +178,27 @@ impl Directory {
     }
 
     /// Also returns whether every live broker has a current record.
-    fn cached_addresses(&self, listener: ListenerName) -> (Vec<ListenerAddress>, bool) {
+    fn cached_addresses(&self, listener: ListenerName) -> (ListenerBrokers, bool) {
         let records = self.addresses.cached().clone();
-        let (mut addresses, mut is_complete) = (Vec::new(), true);
-        for member in live_brokers(&self.metadata.mirror().table()) {
-            let Some(record) = records.get(&member.id).filter(|r| Some(r.session) == member.session) else {
-                is_complete = false;
-                continue;
-            };
-            addresses.extend(record.addresses.get(listener.0).map(|endpoint| ListenerAddress {
+        let is_current = |member: &Member| {
+            records.get(&member.id).is_some_and(|record| Some(record.session) == member.session)
+        };
+        let address = |member: &Member| {
+            let record = records.get(&member.id)?;
+            Some(ListenerAddress {
                 id: record.broker_id,
                 name: member.name.clone(),
                 zone: member.zone.clone(),
-                endpoint: endpoint.clone(),
-            }));
-        }
-        addresses.sort_by_key(|address| address.id);
-        (addresses, is_complete)
+                endpoint: record.addresses.get(listener.0)?.clone(),
+            })
+        };
+        let table = self.metadata.mirror().table();
+        let mut live: Vec<_> = live_brokers(&table).filter(|m| is_current(m)).filter_map(address).collect();
+        live.sort_by_key(|address| address.id);
+        let departed = table.departed_brokers().map(|m| &**m);
+        let offline = departed.filter(|m| !is_current(m)).filter_map(address).collect();
+        let is_complete = live_brokers(&table).all(is_current);
+        (ListenerBrokers { live, offline }, is_complete)
     }
 }
 

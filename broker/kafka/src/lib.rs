@@ -10,6 +10,7 @@
 
 mod acl;
 mod annotations;
+mod brokers;
 mod call;
 mod codes;
 mod confluent;

@@ -6,14 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tidemill_broker_core::{
-    ListenerAddress,
     api::PartitionInfo,
     topic_settings::{OWNER_PARTITIONS, Pins},
 };
 use tidemill_kafka_wire::Code;
 use tidemill_types::{Replication, TopicConfig};
 
-use crate::{annotations, codes::Refusal};
+use crate::{
+    annotations,
+    brokers::{Brokers, Partition, ReplicaLists},
+    codes::Refusal,
+};
 
 /// The annotation with the replication factor that a client asked for.
 const FACTOR: &str = "replication.factor";
@@ -51,15 +54,14 @@ pub(crate) fn invalid(why: impl Into<String>) -> Refusal {
 /// The replica lists of one topic.
 pub(crate) struct Replicas<'a> {
     config: &'a TopicConfig,
-    /// The live brokers, in order of id.
-    brokers: &'a [ListenerAddress],
+    brokers: &'a Brokers,
     factor: usize,
     pins: Pins<'a>,
     assigned: BTreeMap<u32, Vec<i32>>,
 }
 
 impl<'a> Replicas<'a> {
-    pub(crate) fn of(config: &'a TopicConfig, brokers: &'a [ListenerAddress]) -> Self {
+    pub(crate) fn of(config: &'a TopicConfig, brokers: &'a Brokers) -> Self {
         let entry = |text: &str| -> Option<(u32, Vec<i32>)> {
             let (index, ids) = text.split_once(':')?;
             Some((
@@ -72,80 +74,45 @@ impl<'a> Replicas<'a> {
         Self { config, brokers, factor: factor(config).into(), pins: Pins::of(&config.settings), assigned }
     }
 
-    fn id_of(&self, name: &str) -> Option<i32> {
-        self.brokers.iter().find(|b| b.name == name).map(|b| b.id.cast_signed())
-    }
-
-    fn broker(&self, id: i32) -> Option<&'a ListenerAddress> {
-        self.brokers.iter().find(|b| b.id.cast_signed() == id)
+    fn is_live(&self, id: i32) -> bool {
+        self.brokers.find_live(id).is_some()
     }
 
     pub(crate) fn leader(&self, partition: &PartitionInfo) -> Option<i32> {
-        self.id_of(&partition.owner.as_ref()?.0)
+        self.brokers.id_of(&partition.owner.as_ref()?.0).filter(|id| self.is_live(*id))
+    }
+
+    fn pinned(&self, partition: &PartitionInfo) -> Option<i32> {
+        self.brokers.id_of(self.pins.0.get(&partition.index)?)
     }
 
     /// The live broker that a partition is pinned to, if that does not lead it yet.
     pub(crate) fn moving_to(&self, partition: &PartitionInfo) -> Option<i32> {
-        let pinned = self.id_of(self.pins.0.get(&partition.index)?);
-        pinned.filter(|id| Some(*id) != self.leader(partition))
+        self.pinned(partition).filter(|id| self.is_live(*id) && Some(*id) != self.leader(partition))
     }
 
-    /// The list that a client assigned, if it still fits a partition that `first` should lead.
-    fn assigned_list(&self, partition: &PartitionInfo, first: i32) -> Option<&Vec<i32>> {
-        self.assigned.get(&partition.index).filter(|list| {
-            list.len() == self.factor
-                && list.first() == Some(&first)
-                && list.iter().all(|id| self.broker(*id).is_some())
-        })
+    /// The lists that a partition has now. At most `max_in_sync` replicas are in sync.
+    pub(crate) fn lists(&self, partition: &PartitionInfo, max_in_sync: Option<usize>) -> ReplicaLists {
+        self.brokers.lists(Partition { max_in_sync, ..self.partition(partition) })
     }
 
-    /// The list that a partition has once it has stopped moving.
+    /// The replicas that a partition has once it has stopped moving.
     pub(crate) fn target(&self, partition: &PartitionInfo) -> Vec<i32> {
-        let first = self.moving_to(partition).or_else(|| self.leader(partition));
-        let at = self.brokers.iter().position(|b| Some(b.id.cast_signed()) == first).unwrap_or(0);
-        let Some(first) = self.brokers.get(at) else { return Vec::new() };
-        if let Some(list) = self.assigned_list(partition, first.id.cast_signed()) {
-            return list.clone();
-        }
-        // The leader's zone comes first, because consumers choose partitions by the racks of their replicas.
-        let ring = self.brokers[at..].iter().chain(&self.brokers[..at]);
-        let ordered =
-            ring.clone().filter(|b| b.zone == first.zone).chain(ring.filter(|b| b.zone != first.zone));
-        ordered.cycle().take(self.factor).map(|b| b.id.cast_signed()).collect()
+        let now = self.partition(partition);
+        self.brokers.lists(Partition { leader: self.moving_to(partition).or(now.leader), ..now }).replicas
     }
 
-    /// The list that a partition has now. It contains the leader, and its length is the replication factor.
-    pub(crate) fn current(&self, partition: &PartitionInfo) -> Vec<i32> {
-        let mut list = self.target(partition);
-        if let Some(leader) = self.leader(partition).filter(|leader| !list.contains(leader))
-            && let Some(last) = list.last_mut()
-        {
-            *last = leader;
-        }
-        list
-    }
-
-    /// The list for consumers, whose assignors take the rack of every replica for a place to read (KIP-881). It has only brokers of
-    /// `zone`, and repeats them if there are too few. It lacks a leader in another zone, because consumers rebalance whenever the
-    /// racks change. `None` if no broker of the zone is live, or if a client has chosen the list.
-    pub(crate) fn within(&self, partition: &PartitionInfo, zone: &str) -> Option<Vec<i32>> {
-        let leader = self.leader(partition);
-        if self
-            .moving_to(partition)
-            .or(leader)
-            .and_then(|first| self.assigned_list(partition, first))
-            .is_some()
-        {
-            return None;
-        }
-        let local: Vec<i32> =
-            self.brokers.iter().filter(|b| b.zone == zone).map(|b| b.id.cast_signed()).collect();
-        let at = local.iter().position(|id| Some(*id) == leader).unwrap_or(0);
-        (!local.is_empty()).then(|| local.iter().cycle().skip(at).take(self.factor).copied().collect())
+    fn partition(&self, partition: &PartitionInfo) -> Partition<'_> {
+        let (index, leader, factor) = (partition.index, self.leader(partition), self.factor);
+        // An assigned list no longer applies once another front has changed the factor or the pin.
+        let first = self.pinned(partition).or(leader);
+        let assigned = self.assigned.get(&index).map(Vec::as_slice);
+        let assigned = assigned.filter(|list| list.len() == factor && list.first().copied() == first);
+        Partition { index, leader, factor, assigned, max_in_sync: None }
     }
 
     /// Checks a list that a client assigns, and returns its length. It may repeat a broker only if there are too few in the cluster,
-    /// or in the one zone that it uses.
+    /// or in the one zone that it uses, as the lists of version 0.5 did.
     pub(crate) fn check(&self, list: &[i32]) -> Result<u8, Refusal> {
         let max = Replication::MAX_COPIES;
         let Some(factor) = u8::try_from(list.len()).ok().filter(|n| (1..=max).contains(n)) else {
@@ -154,13 +121,13 @@ impl<'a> Replicas<'a> {
                 list.len()
             )));
         };
-        if let Some(id) = list.iter().find(|id| self.broker(**id).is_none()) {
+        if let Some(id) = list.iter().find(|id| self.brokers.find_live(**id).is_none()) {
             return Err(invalid(format!("invalid replica {id}: expected the id of a live broker")));
         }
         let zones: BTreeSet<&str> =
-            list.iter().filter_map(|id| Some(self.broker(*id)?.zone.as_str())).collect();
+            list.iter().filter_map(|id| Some(self.brokers.find_live(*id)?.zone.as_str())).collect();
         let choices =
-            self.brokers.iter().filter(|b| zones.len() > 1 || zones.contains(b.zone.as_str())).count();
+            self.brokers.live().iter().filter(|b| zones.len() > 1 || zones.contains(b.zone.as_str())).count();
         if BTreeSet::from_iter(list).len() < list.len().min(choices) {
             return Err(invalid(format!("invalid replica list {list:?}: expected different brokers")));
         }
@@ -182,7 +149,7 @@ impl<'a> Replicas<'a> {
                 assigned.remove(index);
                 continue;
             };
-            if pin && let Some(first) = list.first().and_then(|id| self.broker(*id)) {
+            if pin && let Some(first) = list.first().and_then(|id| self.brokers.find_live(*id)) {
                 pins.0.insert(*index, first.name.as_str());
             }
             assigned.insert(*index, list.clone());
@@ -204,20 +171,10 @@ impl<'a> Replicas<'a> {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_types::{Endpoint, Epoch};
+    use tidemill_types::Epoch;
 
     use super::*;
-
-    /// One broker in each zone, with ids from 0.
-    fn brokers(zones: &[&str]) -> Vec<ListenerAddress> {
-        let broker = |(zone, id): (&&str, u32)| ListenerAddress {
-            id,
-            name: format!("b{id}"),
-            zone: (*zone).to_owned(),
-            endpoint: Endpoint { host: String::new(), port: 0 },
-        };
-        zones.iter().zip(0_u32..).map(broker).collect()
-    }
+    use crate::brokers::tests::brokers;
 
     fn led_by(broker: Option<u32>) -> PartitionInfo {
         PartitionInfo { index: 0, epoch: Epoch(1), owner: broker.map(|id| (format!("b{id}"), String::new())) }
@@ -228,25 +185,9 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_the_length_of_the_factor_however_many_brokers_there_are() {
-        let list = |zones: &[&str], leader: Option<u32>| {
-            Replicas::of(&TopicConfig::default(), &brokers(zones)).current(&led_by(leader))
-        };
-        assert_eq!(list(&["a"], Some(0)), [0, 0, 0]);
-        assert_eq!(list(&["a", "a"], Some(1)), [1, 0, 1]);
-        assert_eq!(list(&["a", "b", "c", "b"], Some(1)), [1, 3, 2]);
-        assert_eq!(list(&["a", "a", "a"], None), [0, 1, 2]);
-    }
-
-    #[test]
-    fn the_list_for_consumers_stays_in_its_zone_wherever_the_leader_is() {
-        let (brokers, config) = (brokers(&["a", "b", "c", "b"]), TopicConfig::default());
+    fn a_list_may_repeat_brokers_if_its_zone_has_too_few() {
+        let (brokers, config) = (brokers(&["a", "b", "c", "b"], &[]), TopicConfig::default());
         let placed = Replicas::of(&config, &brokers);
-        assert_eq!(placed.within(&led_by(Some(0)), "a"), Some(vec![0, 0, 0]));
-        assert_eq!(placed.within(&led_by(Some(3)), "b"), Some(vec![3, 1, 3]));
-        assert_eq!(placed.within(&led_by(Some(0)), "b"), Some(vec![1, 3, 1]));
-        assert_eq!(placed.within(&led_by(None), "b"), Some(vec![1, 3, 1]));
-        assert_eq!(placed.within(&led_by(Some(0)), "d"), None);
         assert_eq!((placed.check(&[0, 0, 0]), placed.check(&[3, 1, 3])), (Ok(3), Ok(3)));
         assert!(placed.check(&[1, 1, 1]).is_err() && placed.check(&[0, 1, 0]).is_err());
     }
@@ -263,7 +204,7 @@ mod tests {
 
     #[test]
     fn an_assigned_list_pins_its_first_broker_and_reads_back() {
-        let (brokers, plain, mut changes) = (brokers(&["a"; 4]), TopicConfig::default(), HashMap::new());
+        let (brokers, plain, mut changes) = (brokers(&["a"; 4], &[]), TopicConfig::default(), HashMap::new());
         let before = Replicas::of(&plain, &brokers);
         assert_eq!(before.check(&[3, 1, 2]), Ok(3));
         for bad in [&[][..], &[1, 1], &[4], &[0; 8]] {
@@ -273,7 +214,11 @@ mod tests {
         assert_eq!(changes[OWNER_PARTITIONS], "b3:0");
         let config = with(changes);
         let (after, moving, moved) = (Replicas::of(&config, &brokers), led_by(Some(0)), led_by(Some(3)));
-        assert_eq!((after.moving_to(&moving), after.current(&moving)), (Some(3), vec![3, 1, 0]));
-        assert_eq!((after.moving_to(&moved), after.current(&moved)), (None, vec![3, 1, 2]));
+        assert_eq!((after.moving_to(&moving), after.lists(&moving, None).replicas), (Some(3), vec![0, 3, 1]));
+        assert_eq!(after.target(&moving), [3, 1, 2]);
+        assert_eq!((after.moving_to(&moved), after.lists(&moved, None).replicas), (None, vec![3, 1, 2]));
+        let restarting = crate::brokers::tests::brokers(&["a"; 4], &[3]);
+        let lists = Replicas::of(&config, &restarting).lists(&led_by(Some(2)), None);
+        assert_eq!(lists, ReplicaLists { replicas: vec![2, 3, 1], in_sync: vec![2, 1], offline: vec![3] });
     }
 }

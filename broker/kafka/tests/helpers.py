@@ -111,7 +111,7 @@ def start(data_dir, *flags, bookies=1):
             assert process.returncode is None
             cluster = (SecureCluster if secure else KafkaCluster)(BINARY, data_dir, [grpc])
             cluster.connect(kafka)
-            cluster.http = http
+            cluster.http, cluster.supervisor = http, process
             yield cluster
         finally:
             process.terminate()

@@ -12,6 +12,7 @@ const PINS: &[(&str, &[(&str, &str)])] = &[
     ("broker/kafka/tests/requirements.txt", &[("confluent-kafka (Python)", "confluent-kafka[")]),
     ("broker/kafka/tests/node/package.json", &[("KafkaJS", "\"kafkajs\"")]),
     ("broker/kafka/tests/ecosystem/test_franz_go.py", &[("franz-go", "franz-go@")]),
+    ("broker/kafka/tests/ecosystem/java/kafka-3.6.xml", &[("Kafka's Java client", "kafka-clients<")]),
     ("broker/kafka/tests/ecosystem/java/kafka-3.9.xml", &[("Kafka's command-line tools", "kafka-tools<")]),
     (
         "broker/kafka/tests/ecosystem/java/kafka-4.4.xml",

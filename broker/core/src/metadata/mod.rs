@@ -18,7 +18,6 @@ mod tests;
 mod topic_ids;
 mod topics;
 mod usage;
-mod zones;
 
 use std::{
     sync::{

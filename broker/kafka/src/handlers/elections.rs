@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use tidemill_broker_core::{ListenerAddress, api::TopicInfo};
+use tidemill_broker_core::api::TopicInfo;
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::user::{Permission, ResourceKind};
 
@@ -12,7 +12,7 @@ use super::{
     reassignments::{Selection, partition_of, selection},
     topic_pages::lookup,
 };
-use crate::{call::Call, codes, replicas::Replicas};
+use crate::{brokers::Brokers, call::Call, codes, replicas::Replicas};
 
 /// Types of elections.
 const PREFERRED: i8 = 0;
@@ -21,7 +21,7 @@ const UNCLEAN: i8 = 1;
 const WAIT: Duration = Duration::from_secs(4);
 
 /// The partitions of a topic that do not have the leader which this type of election gives them.
-fn pending(topic: &TopicInfo, brokers: &[ListenerAddress], election: i8) -> BTreeSet<u32> {
+fn pending(topic: &TopicInfo, brokers: &Brokers, election: i8) -> BTreeSet<u32> {
     let placed = Replicas::of(&topic.topic.config, brokers);
     let pending = topic
         .partitions

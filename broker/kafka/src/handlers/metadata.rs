@@ -12,13 +12,14 @@ use tidemill_broker_core::{
 };
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::{
-    ErrorCode, PartitionId, TopicName,
+    ErrorCode, TopicName,
     user::{Permission, ResourceKind},
 };
 
 use super::topics::DEFAULT_PARTITIONS;
 use crate::{
     acl,
+    brokers::{Brokers, ReplicaLists},
     call::Call,
     codes::{self, Refusal},
     names,
@@ -33,8 +34,8 @@ const KAFKA_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "_
 /// The endpoint type of Kafka's controllers.
 const CONTROLLERS: i8 = 2;
 
-pub(super) async fn brokers(call: &Call) -> Vec<ListenerAddress> {
-    call.broker.listeners().listener_addresses(&call.ctx).await
+pub(super) async fn brokers(call: &Call) -> Brokers {
+    Brokers::new(call.broker.listeners().listener_brokers(&call.ctx).await)
 }
 
 fn rack(broker: &ListenerAddress) -> Option<String> {
@@ -51,8 +52,8 @@ pub(crate) fn listed_broker(b: &ListenerAddress) -> MetadataBroker {
 }
 
 /// Every broker serves administrative requests, so the controller is simply the first.
-fn controller(brokers: &[ListenerAddress]) -> i32 {
-    brokers.first().map_or(-1, |b| b.id.cast_signed())
+fn controller(brokers: &Brokers) -> i32 {
+    brokers.live().first().map_or(-1, |b| b.id.cast_signed())
 }
 
 pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataResponse {
@@ -89,7 +90,6 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
         }
     };
     let brokers = brokers(&call).await;
-    let zones = call.broker.metadata().steady_zones(&found.iter().map(|t| t.topic.id).collect::<Vec<_>>());
     topics.extend(found.iter().map(|topic| MetadataTopic {
         operations: acl::authorized(
             request.include_topic_operations,
@@ -97,10 +97,10 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
             ResourceKind::Topic,
             topic.topic.name.as_str(),
         ),
-        ..describe_topic(&call, topic, &brokers, &zones)
+        ..describe_topic(&call, topic, &brokers)
     }));
     MetadataResponse {
-        brokers: brokers.iter().map(listed_broker).collect(),
+        brokers: brokers.live().iter().map(listed_broker).collect(),
         cluster_id: Some(call.broker.node().cluster_id().to_string()),
         controller: controller(&brokers),
         topics,
@@ -177,26 +177,20 @@ pub(super) async fn find_topics(
     (found, failed)
 }
 
-/// A partition in `zones` lists only the brokers of that zone as its replicas.
-pub(super) fn describe_topic(
-    call: &Call,
-    topic: &TopicInfo,
-    brokers: &[ListenerAddress],
-    zones: &BTreeMap<PartitionId, String>,
-) -> MetadataTopic {
+pub(super) fn describe_topic(call: &Call, topic: &TopicInfo, brokers: &Brokers) -> MetadataTopic {
     let placed = Replicas::of(&topic.topic.config, brokers);
+    let max_in_sync = call.broker.metadata().bookie_shortage(topic.topic.config.replication);
     let partitions = topic.partitions.iter().map(|p| {
-        let zone = zones.get(&PartitionId { topic: topic.topic.id, index: p.index });
-        let local = zone.and_then(|zone| placed.within(p, zone));
-        let (leader, replicas) = (placed.leader(p), local.unwrap_or_else(|| placed.current(p)));
+        let (leader, ReplicaLists { replicas, in_sync, offline }) =
+            (placed.leader(p), placed.lists(p, max_in_sync));
         MetadataPartition {
             error: if leader.is_some() { Code::NONE } else { Code::LEADER_NOT_AVAILABLE },
             index: p.index.cast_signed(),
             leader: leader.unwrap_or(-1),
             leader_epoch: names::leader_epoch(p.epoch),
-            in_sync: if leader.is_some() { replicas.clone() } else { Vec::new() },
             replicas,
-            offline: Vec::new(),
+            in_sync,
+            offline,
         }
     });
     MetadataTopic {
@@ -222,7 +216,7 @@ pub(crate) async fn describe_cluster(call: Call, request: DescribeClusterRequest
     let brokers = brokers(&call).await;
     response.operations = acl::authorized(request.include_operations, &call.ctx, ResourceKind::Cluster, "");
     response.controller = controller(&brokers);
-    response.brokers.extend(brokers.iter().map(|b| ClusterBroker {
+    response.brokers.extend(brokers.live().iter().map(|b| ClusterBroker {
         id: b.id.cast_signed(),
         host: b.endpoint.host.clone(),
         port: b.endpoint.port.into(),
@@ -268,7 +262,7 @@ async fn coordinator(call: &Call, key_type: i8, key: &str) -> Result<ListenerAdd
         _ => return Err(Refusal::invalid(format!("key type {key_type} is not supported"))),
     };
     let found = found.map_err(|e: RequestError| Refusal(codes::coordinator(&e), e.to_string()))?;
-    brokers(call).await.into_iter().find(|b| b.name == found.name).ok_or_else(|| {
+    brokers(call).await.live().iter().find(|b| b.name == found.name).cloned().ok_or_else(|| {
         Refusal(Code::COORDINATOR_NOT_AVAILABLE, format!("{} has no address on this listener", found.name))
     })
 }

@@ -3,10 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use tidemill_broker_core::{
-    ListenerAddress,
-    api::{PartitionInfo, TopicInfo},
-};
+use tidemill_broker_core::api::{PartitionInfo, TopicInfo};
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::{
     ErrorCode,
@@ -15,6 +12,7 @@ use tidemill_types::{
 
 use super::{metadata::brokers, topic_pages::lookup, topics};
 use crate::{
+    brokers::Brokers,
     call::Call,
     codes::{self, Refusal},
     replicas::{self, Replicas},
@@ -104,7 +102,7 @@ async fn reassign(
 /// The lists that can be applied, and why the others cannot, by their position in `wanted`.
 fn validate(
     topic: &TopicInfo,
-    brokers: &[ListenerAddress],
+    brokers: &Brokers,
     wanted: &TopicReassignment,
     allow_factor_change: bool,
 ) -> (Lists, BTreeMap<usize, Refusal>) {
@@ -138,7 +136,7 @@ fn validate(
 fn changes(
     call: &Call,
     topic: &TopicInfo,
-    brokers: &[ListenerAddress],
+    brokers: &Brokers,
     lists: &Lists,
 ) -> Result<HashMap<String, String>, Refusal> {
     let config = &topic.topic.config;

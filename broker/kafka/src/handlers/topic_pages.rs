@@ -70,8 +70,7 @@ pub(crate) async fn describe(
         let next = topic.partitions.get(room).map(|p| p.index.cast_signed());
         topic.partitions.truncate(room);
         room -= topic.partitions.len();
-        // Only tools send this request, and they expect different brokers.
-        let described = describe_topic(&call, &topic, &brokers, &std::collections::BTreeMap::new());
+        let described = describe_topic(&call, &topic, &brokers);
         response.topics.push(PagedTopic {
             name: described.name,
             id: described.id,

@@ -137,6 +137,15 @@ def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *list
     """
     clients, controller = free_addresses(2)
     advertised = [f"PLAINTEXT://{clients}", *listeners]
+    with background(folder / "kafka", format_kafka(folder, version, controller, advertised, overrides)) as server:
+        server.wait_until("Kafka", lambda: all(listens(listener.partition("://")[2]) for listener in advertised))
+        yield clients
+
+
+def format_kafka(
+    folder: Path, version: str, controller: str, advertised: list[str], overrides: dict[str, object]
+) -> list[str]:
+    """Prepare the folder of a Kafka node, and return the command that runs it."""
     config = {
         "process.roles": "broker,controller",
         "node.id": 1,
@@ -158,6 +167,4 @@ def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *list
     run(kafka("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file, version=version))
     command = kafka("kafka.Kafka", file, version=version)
     command[command.index("-cp") + 1] += f":{folder / 'plugins'}"
-    with background(folder / "kafka", command) as server:
-        server.wait_until("Kafka", lambda: all(listens(listener.partition("://")[2]) for listener in advertised))
-        yield clients
+    return command

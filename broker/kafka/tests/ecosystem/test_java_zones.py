@@ -1,16 +1,8 @@
-"""Java consumers with `client.rack` read the partitions that are led in their zone."""
+"""Java consumers with `client.rack` and the consumer protocol read the partitions that are led in their zone."""
 
 import pytest
 from programs import POMS, background, kafka
 from test_zones import ZONES, create_spread, start_zoned
-
-CLASSIC = "partition.assignment.strategy=org.apache.kafka.clients.consumer."
-KINDS = {
-    "eager": [f"{CLASSIC}RangeAssignor"],
-    "cooperative": [f"{CLASSIC}CooperativeStickyAssignor"],
-    "uniform": ["group.protocol=consumer"],
-    "range": ["group.protocol=consumer", "group.remote.assignor=range"],
-}
 
 
 @pytest.fixture(scope="module")
@@ -19,11 +11,13 @@ def zoned(tmp_path_factory):
         yield cluster
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_java_members_read_in_their_own_zones(zoned, tmp_path, name, kind):
+@pytest.mark.parametrize("assignor", ["uniform", "range"])
+def test_java_members_read_in_their_own_zones(zoned, tmp_path, name, assignor):
     expected = create_spread(zoned, name)
-    command = kafka(str(POMS / "RackConsumers.java"), zoned.kafka, name, ",".join(reversed(ZONES)), *KINDS[kind])
+    common = f"topic={name},group.id={name},group.protocol=consumer,group.remote.assignor={assignor}"
+    members = [f"{common},client.id={zone},client.rack={zone}" for zone in reversed(ZONES)]
+    command = kafka(str(POMS / "RackConsumers.java"), zoned.kafka, *members)
     with background(tmp_path / "consumers", command) as consumers:
         consumers.wait_until(
-            "local assignments", lambda: {e["rack"]: set(e["partitions"]) for e in consumers.events()} == expected
+            "local assignments", lambda: {e["member"]: set(e["partitions"]) for e in consumers.events()} == expected
         )

@@ -126,7 +126,8 @@ fn take(
             pieces.views.push(codec::decode_view(&bytes).map_err(MetaError::malformed)?);
             if !event.more {
                 let Pieces { views, controls, routing, .. } = std::mem::take(pieces);
-                let table = MetaTable::from_view(views, controls).with_routing(routing);
+                let mut table = MetaTable::from_view(views, controls).with_routing(routing);
+                table.continue_from(&mirror.table());
                 let revision = table.revision();
                 // Versions never regress: a view older than what is known comes from a member that is behind.
                 if mirror.revision().is_some_and(|known| known > revision) {

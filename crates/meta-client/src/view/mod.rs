@@ -1,5 +1,6 @@
 //! A mirror of members, topics and partitions, kept by a watch.
 
+mod departures;
 mod events;
 mod follow;
 mod recent;

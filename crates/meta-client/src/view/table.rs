@@ -9,7 +9,10 @@ use tidemill_types::{
     meta::{Change, MetaView, Watched},
 };
 
-use super::recent::{Changed, Recent};
+use super::{
+    departures::Departures,
+    recent::{Changed, Recent},
+};
 
 /// Members, topics and partitions as of one revision.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +22,7 @@ pub struct MetaTable {
     cluster: Option<ClusterId>,
     wall_ms: i64,
     members: BTreeMap<MemberId, Arc<Member>>,
+    departures: Departures,
     topics: BTreeMap<TopicId, Arc<TopicRecord>>,
     names: BTreeMap<TopicName, TopicId>,
     partitions: BTreeMap<PartitionId, Arc<PartitionRecord>>,
@@ -177,6 +181,20 @@ impl MetaTable {
         self.tenants_revision
     }
 
+    /// The brokers whose sessions ended in the last 10 minutes, and after the last start of another broker. The latest comes
+    /// first, and may have a new session already.
+    pub fn departed_brokers(&self) -> impl Iterator<Item = &Arc<Member>> {
+        self.departures.recent(self.wall_ms).filter_map(|broker| self.members.get(&broker))
+    }
+
+    /// Keeps what only events tell from the table that this one replaces.
+    pub(super) fn continue_from(&mut self, old: &Self) {
+        self.departures = old.departures.clone();
+        for member in self.members.values() {
+            self.departures.observe(old.member(member.id).map(Arc::as_ref), member, self.wall_ms);
+        }
+    }
+
     /// Adds the exchanges and bindings of the view that the table was built from.
     pub(super) fn with_routing(self, routing: RoutingTable) -> Self {
         Self { routing, routing_revision: self.revision, ..self }
@@ -232,7 +250,8 @@ impl MetaTable {
                 Change::Partition(p) => self.put_partition(p.id, Some(p.clone())),
                 Change::PartitionRemoved(id) => self.put_partition(*id, None),
                 Change::Member(m) => {
-                    self.members.insert(m.id, Arc::new(m.clone()));
+                    let old = self.members.insert(m.id, Arc::new(m.clone()));
+                    self.departures.observe(old.as_deref(), m, self.wall_ms);
                 }
                 Change::MemberRemoved(id) => {
                     self.members.remove(id);
