@@ -42,7 +42,6 @@ pub struct Connection {
 
 #[derive(Debug)]
 struct Shared {
-    /// For probes, so that a request need not clone its own channel.
     channel: Channel,
     cluster: ClusterPin,
     misdirected: AtomicBool,
@@ -60,8 +59,14 @@ impl Shared {
     }
 
     /// A retryable status in place of `UNAUTHENTICATED`, if the credential has changed since `sent` or may change soon.
-    fn retry_after_refusal(&self, refusal: &Status, sent: Option<&http::HeaderValue>) -> Option<Status> {
-        if self.token.as_ref().zip(sent).is_some_and(|(token, sent)| token.has_replaced(sent)) {
+    async fn retry_after_refusal(
+        &self,
+        refusal: &Status,
+        sent: Option<&http::HeaderValue>,
+    ) -> Option<Status> {
+        if let Some((token, sent)) = self.token.as_ref().zip(sent)
+            && token.has_replaced(sent).await
+        {
             let why = "the token was replaced during the request";
             return Some(convert::status(ErrorCode::NotReady, why, Details::default()));
         }
@@ -106,19 +111,23 @@ impl Service<http::Request<Body>> for Connection {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        let sent = self.shared.token.as_ref().map(|token| token.header());
-        if let Some(token) = &sent {
-            request.headers_mut().insert(http::header::AUTHORIZATION, token.clone());
-        }
         let cluster = self.shared.cluster.get();
         if let Some(cluster) = cluster {
             request.headers_mut().insert(CLUSTER_ID, cluster.clone());
         }
         let is_pinned = cluster.is_some();
         let is_describe = request.uri().path() == DESCRIBE;
-        let (response, shared) = (self.channel.call(request), self.shared.clone());
+        // Only this clone is known to be ready.
+        let mut channel = std::mem::replace(&mut self.channel, self.shared.channel.clone());
+        let shared = self.shared.clone();
         Box::pin(async move {
-            let response = match response.await {
+            let mut sent = None;
+            if let Some(token) = &shared.token {
+                let header = token.header().await;
+                request.headers_mut().insert(http::header::AUTHORIZATION, header.clone());
+                sent = Some(header);
+            }
+            let response = match channel.call(request).await {
                 Ok(response) => response,
                 Err(error) => {
                     return shared.trust.explain(&error, &shared.grace).map(Status::into_http).ok_or(error);
@@ -128,7 +137,7 @@ impl Service<http::Request<Body>> for Connection {
             let status = Status::from_header_map(response.headers());
             let code = status.as_ref().and_then(code_of).map(|(code, _)| code);
             if let Some(refusal) = status.as_ref().filter(|_| code == Some(ErrorCode::Unauthenticated)) {
-                if let Some(retry) = shared.retry_after_refusal(refusal, sent.as_ref()) {
+                if let Some(retry) = shared.retry_after_refusal(refusal, sent.as_ref()).await {
                     return Ok(retry.into_http());
                 }
             } else if code == Some(ErrorCode::AuthenticationExpired)

@@ -8,9 +8,8 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::Mutex;
+use tidemill_runtime::reload::Reloading;
 use tidemill_types::text;
-use tokio::time::Instant;
 use tonic::codegen::http::HeaderValue;
 
 use super::invalid;
@@ -36,60 +35,58 @@ impl fmt::Debug for Source {
     }
 }
 
+/// The value of the `authorization` header. It is marked as sensitive, which hides it from `Debug`.
 #[derive(Debug)]
-pub(crate) struct Token {
-    /// `None` if the token cannot change. A pipe can be read only once.
-    file: Option<PathBuf>,
-    state: Mutex<State>,
-}
-
-#[derive(Debug)]
-struct State {
-    /// Marked as sensitive, which hides it from `Debug`.
-    header: HeaderValue,
-    checked: Instant,
-    is_failing: bool,
+pub(crate) enum Token {
+    /// Also the token from a pipe, which can be read only once.
+    Fixed(HeaderValue),
+    File(Reloading<HeaderValue>),
 }
 
 impl Token {
     pub(super) fn load(source: Source) -> Result<Self, ClientError> {
-        let (header, file) = match source {
+        let path = match source {
             Source::Text(token) => {
-                (header(&token).map_err(|why| invalid(format!("invalid token: {why}")))?, None)
+                return header(&token)
+                    .map(Self::Fixed)
+                    .map_err(|why| invalid(format!("invalid token: {why}")));
             }
-            Source::File(path) => (read(&path)?, path.is_file().then_some(path)),
+            Source::File(path) => path,
         };
-        Ok(Self { file, state: Mutex::new(State { header, checked: Instant::now(), is_failing: false }) })
+        let (first, mut is_failing) = (read(&path)?, false);
+        if !path.is_file() {
+            return Ok(Self::Fixed(first));
+        }
+        Ok(Self::File(Reloading::new(format!("{path:?}"), first, move || {
+            let result = read(&path);
+            if let (Err(error), false) = (&result, is_failing) {
+                tracing::warn!(%error, "cannot reload the token; using the previous one");
+            }
+            is_failing = result.is_err();
+            result.ok()
+        })))
     }
 
     /// Whether it comes from a file that is read again.
     pub(super) fn can_change(&self) -> bool {
-        self.file.is_some()
+        matches!(self, Self::File(_))
     }
 
-    /// The value of the `authorization` header.
-    pub(crate) fn header(&self) -> HeaderValue {
-        self.not_older_than(CHECK_INTERVAL)
+    /// The value to send now.
+    pub(crate) async fn header(&self) -> HeaderValue {
+        self.not_older_than(CHECK_INTERVAL).await
     }
 
     /// Whether the file now has another token than `sent`.
-    pub(crate) fn has_replaced(&self, sent: &HeaderValue) -> bool {
-        self.not_older_than(Duration::ZERO) != *sent
+    pub(crate) async fn has_replaced(&self, sent: &HeaderValue) -> bool {
+        self.not_older_than(Duration::ZERO).await != *sent
     }
 
-    fn not_older_than(&self, age: Duration) -> HeaderValue {
-        let mut state = self.state.lock();
-        if let Some(path) = self.file.as_ref().filter(|_| state.checked.elapsed() >= age) {
-            let result = read(path);
-            let was_failing = std::mem::replace(&mut state.is_failing, result.is_err());
-            state.checked = Instant::now();
-            match result {
-                Ok(header) => state.header = header,
-                Err(_) if was_failing => {}
-                Err(error) => tracing::warn!(%error, "cannot reload the token; using the previous one"),
-            }
+    async fn not_older_than(&self, age: Duration) -> HeaderValue {
+        match self {
+            Self::Fixed(header) => header.clone(),
+            Self::File(file) => HeaderValue::clone(&*file.not_older_than(age).await),
         }
-        state.header.clone()
     }
 }
 
@@ -133,22 +130,22 @@ fn too_long() -> String {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_file_is_followed_and_a_broken_one_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         std::fs::write(&path, "\u{feff}tm_one\r\n").unwrap();
         let token = Token::load(Source::File(path.clone())).unwrap();
-        let first = token.header();
+        let first = token.header().await;
         assert_eq!(first, "Bearer tm_one");
         assert!(!format!("{token:?}").contains("tm_one"));
         std::fs::write(&path, "").unwrap();
-        assert!(!token.has_replaced(&first));
+        assert!(!token.has_replaced(&first).await);
         std::fs::write(&path, "tm_two").unwrap();
-        assert!(token.has_replaced(&first));
+        assert!(token.has_replaced(&first).await);
         std::fs::write(&path, "tm_three").unwrap();
-        tokio::time::advance(CHECK_INTERVAL).await;
-        assert_eq!(token.header(), "Bearer tm_three");
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        assert_eq!(token.header().await, "Bearer tm_three");
     }
 
     #[test]

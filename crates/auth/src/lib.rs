@@ -3,6 +3,7 @@
 //! The cryptography comes from libraries. This crate does not know which users exist or what they may do; the broker's core does.
 
 pub mod credential;
+mod file_reads;
 mod http;
 pub mod jwt;
 pub mod login;

@@ -3,10 +3,13 @@
 use std::{
     fs::File,
     io::{self, Read},
-    path::{Path, PathBuf},
+    path::Path,
+    time::Duration,
 };
 
 use axum::http::{HeaderMap, StatusCode, header};
+
+use crate::reload::Reloading;
 
 /// Shorter tokens could be guessed, because the port does not limit attempts.
 const MIN_TOKEN_BYTES: usize = 16;
@@ -14,7 +17,7 @@ const MAX_FILE_BYTES: u64 = 16 << 10;
 
 /// A file with one token on each line. It is read for every request, so a token can be replaced without a restart.
 #[derive(Clone, Debug)]
-pub struct MetricsToken(PathBuf);
+pub struct MetricsToken(Reloading<Option<Vec<String>>>);
 
 impl MetricsToken {
     /// Checks the file. It may be missing for now, as the Secret of a pod can be; `/metrics` is then closed to everybody.
@@ -23,14 +26,22 @@ impl MetricsToken {
     /// Its folder does not exist, or it exists and is unreadable or invalid.
     pub fn open(file: &Path) -> io::Result<Self> {
         let has_folder = file.parent().is_some_and(|dir| dir.as_os_str().is_empty() || dir.is_dir());
-        match read_tokens(file) {
-            Ok(_) => {}
+        let tokens = match read_tokens(file) {
+            Ok(tokens) => Some(tokens),
             Err(error) if error.kind() == io::ErrorKind::NotFound && has_folder => {
                 tracing::warn!(?file, "/metrics refuses every request until its token file exists");
+                None
             }
             Err(error) => return Err(error),
-        }
-        Ok(Self(file.to_owned()))
+        };
+        let file = file.to_owned();
+        Ok(Self(Reloading::new(format!("{file:?}"), tokens, move || {
+            let tokens = read_tokens(&file);
+            if let Err(error) = &tokens {
+                tracing::debug!(?file, %error, "cannot read the token file of /metrics");
+            }
+            Some(tokens.ok())
+        })))
     }
 
     /// Checks the `Authorization` header of a request.
@@ -38,13 +49,10 @@ impl MetricsToken {
         let denied = (StatusCode::UNAUTHORIZED, "/metrics requires the header Authorization: Bearer TOKEN\n");
         let given = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
         let (_, given) = given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or(denied)?;
-        let file = self.0.clone();
-        let read = tokio::task::spawn_blocking(move || read_tokens(&file)).await;
-        match read.unwrap_or_else(|error| Err(io::Error::other(error))) {
-            Ok(tokens) if tokens.iter().any(|token| is_same(token, given.trim())) => Ok(()),
-            Ok(_) => Err(denied),
-            Err(error) => {
-                tracing::debug!(file = ?self.0, %error, "cannot read the token file of /metrics");
+        match &*self.0.not_older_than(Duration::ZERO).await {
+            Some(tokens) if tokens.iter().any(|token| is_same(token, given.trim())) => Ok(()),
+            Some(_) => Err(denied),
+            None => {
                 Err((StatusCode::SERVICE_UNAVAILABLE, "the token file of /metrics is missing or invalid\n"))
             }
         }

@@ -7,7 +7,10 @@ use serde::{Deserialize, de::DeserializeOwned};
 use url::Url;
 
 use super::{KubernetesIssuer, keys::KeySet, quoted};
-use crate::http::{allowed_url, builder, download, explain, is_plain, read, read_authorities};
+use crate::{
+    file_reads::FileReads,
+    http::{allowed_url, builder, download, explain, is_plain, read, read_authorities},
+};
 
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 const KUBERNETES_KEYS_PATH: &str = "/openid/v1/jwks";
@@ -83,9 +86,9 @@ impl Source {
     }
 
     async fn get<T: DeserializeOwned>(&self, url: &Url) -> Result<T, String> {
+        static READS: FileReads = FileReads::new();
         let (source, target) = (self.clone(), url.clone());
-        let request = tokio::task::spawn_blocking(move || source.request(target));
-        let request = request.await.map_err(|error| error.to_string())??;
+        let request = READS.run(move || source.request(target)).await?;
         let failed = |why: String| format!("GET {}: {why}", quoted(url.as_str()));
         let body = download(request).await.map_err(failed)?;
         serde_json::from_slice(&body)

@@ -19,6 +19,8 @@ pub use self::{
     registry::{RegistryClient, RegistryLogin},
 };
 
+pub use crate::file_reads::FileReads;
+
 /// The largest name, password or token.
 const MAX_SECRET_BYTES: usize = 16 << 10;
 
@@ -51,7 +53,8 @@ fn is_token(text: &str) -> bool {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|e| e.to_string())?
+    static READS: FileReads = FileReads::new();
+    READS.run(work).await
 }
 
 #[cfg(test)]

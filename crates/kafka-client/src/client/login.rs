@@ -2,7 +2,11 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use tidemill_auth::{AuthError, login::read_secret, scram_client};
+use tidemill_auth::{
+    AuthError,
+    login::{FileReads, read_secret},
+    scram_client,
+};
 use tidemill_kafka_wire::{
     ApiKey, Code,
     messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
@@ -39,8 +43,13 @@ impl Secret {
 
 /// Reads the source's files again, and renews its token if that is due.
 pub(super) async fn prepare(source: &Source) -> Result<(Dialer, Option<Secret>), SourceError> {
-    let config = source.config.clone();
-    let read = work::blocking(move || read_files(&config)).await;
+    static READS: FileReads = FileReads::new();
+    let (config, turn) = (source.config.clone(), READS.turn().await.map_err(SourceError::Credentials)?);
+    let read = work::blocking(move || {
+        let _turn = turn;
+        read_files(&config)
+    })
+    .await;
     let (dialer, mut secret) = read.map_err(|e| SourceError::Credentials(e.to_string()))??;
     let Some(sasl) = &source.config.sasl else { return Ok((dialer, secret)) };
     let request = match sasl {

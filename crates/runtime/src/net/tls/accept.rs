@@ -25,10 +25,10 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
     ClientCertificate, Mode, Peer, READ_BUFFER, SmallRecords, WRITE_BUFFER, peer,
-    pem::{Contents, Pem, Reloading, TlsError},
+    pem::{Contents, Pem, RELOAD_INTERVAL, TlsError, reloading},
     provider,
 };
-use crate::net::Socket;
+use crate::{net::Socket, reload::Reloading};
 
 /// The first byte of a TLS handshake. No HTTP or Kafka request starts with it.
 const HANDSHAKE: u8 = 0x16;
@@ -91,13 +91,13 @@ impl ServerTls {
             paths.map(Pem::File).collect()
         };
         let own_domain = domain.to_owned();
-        let internal = Reloading::new(files(dir, Some(&dir.join("ca.crt"))), move |files| {
+        let internal = reloading(files(dir, Some(&dir.join("ca.crt"))), move |files| {
             if internal_mode != Mode::Off {
                 check_role(&files[0], &own_domain)?;
             }
             build(files, true)
         })?;
-        let for_clients = |dir: &Path| Reloading::new(files(dir, client_ca), ClientFacing::new);
+        let for_clients = |dir: &Path| reloading(files(dir, client_ca), ClientFacing::new);
         let (clients, public) = (for_clients(dir)?, public_dir.map(for_clients).transpose()?);
         Ok(Self {
             internal,
@@ -110,9 +110,10 @@ impl ServerTls {
     }
 
     /// What a client gets that asks for the server name `requested`. One that connects to an IP address asks for none.
-    fn for_client(&self, requested: Option<&str>) -> Arc<ClientFacing> {
-        let own = self.clients.current();
-        let Some(public) = self.public.as_ref().map(Reloading::current) else { return own };
+    async fn for_client(&self, requested: Option<&str>) -> Arc<ClientFacing> {
+        let own = self.clients.not_older_than(RELOAD_INTERVAL).await;
+        let Some(public) = &self.public else { return own };
+        let public = public.not_older_than(RELOAD_INTERVAL).await;
         let name = requested.and_then(|name| ServerName::try_from(name).ok());
         let is_inside = name.is_some_and(|name| !public.is_valid_for(&name) && own.is_valid_for(&name));
         if is_inside { own } else { public }
@@ -233,9 +234,10 @@ impl Acceptor {
             _ => false,
         };
         let mut config = if is_internal {
-            ServerConfig::clone(&tls.internal.current())
+            ServerConfig::clone(&*tls.internal.not_older_than(RELOAD_INTERVAL).await)
         } else {
-            tls.for_client(start.client_hello().server_name()).config.clone()
+            let requested = start.client_hello().server_name().map(str::to_owned);
+            tls.for_client(requested.as_deref()).await.config.clone()
         };
         config.alpn_protocols = match self.protocol {
             Protocol::Internal => vec![b"h2".to_vec()],

@@ -1,19 +1,14 @@
 //! Reads certificates and keys, and reads them again when their files change.
 
-use std::{
-    fmt,
-    fs::File,
-    io::Read,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
-};
+use std::{fmt, fs::File, io::Read, path::PathBuf, sync::Arc, time::Duration};
 
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use tidemill_types::text::UTF8_BOM;
+
+use crate::reload::Reloading;
 
 /// The largest PEM file, in bytes. A bundle of all public CAs has about a quarter of this.
 const MAX_BYTES: u64 = 1 << 20;
@@ -109,62 +104,33 @@ impl Contents {
     }
 }
 
-type Build<T> = Box<dyn Fn(&[Contents]) -> Result<T, TlsError> + Send + Sync>;
-
 /// A value that is built from PEM files, and rebuilt when they change. Files that cannot be used leave the last value in place.
-pub(super) struct Reloading<T> {
+/// `build` gets the contents of `sources`, in their order.
+pub(super) fn reloading<T: Send + Sync + 'static>(
     sources: Vec<Pem>,
-    build: Build<T>,
-    state: Mutex<Loaded<T>>,
-}
-
-struct Loaded<T> {
-    value: Arc<T>,
-    contents: Vec<Contents>,
-    checked: Instant,
-    last_error: Option<TlsError>,
-}
-
-impl<T> fmt::Debug for Reloading<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.sources.fmt(f)
-    }
-}
-
-impl<T> Reloading<T> {
-    /// `build` gets the contents of `sources`, in their order.
-    pub(super) fn new(
-        sources: Vec<Pem>,
-        build: impl Fn(&[Contents]) -> Result<T, TlsError> + Send + Sync + 'static,
-    ) -> Result<Self, TlsError> {
-        let contents = read(&sources)?;
-        let value = Arc::new(build(&contents)?);
-        let state = Mutex::new(Loaded { value, contents, checked: Instant::now(), last_error: None });
-        Ok(Self { sources, build: Box::new(build), state })
-    }
-
-    pub(super) fn current(&self) -> Arc<T> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.checked.elapsed() >= RELOAD_INTERVAL {
-            state.checked = Instant::now();
-            let error = self.reload(&mut state).err();
-            if let Some(error) = error.as_ref().filter(|e| state.last_error.as_ref() != Some(e)) {
-                tracing::warn!(%error, "cannot reload the TLS files; using the previous ones");
-            }
-            state.last_error = error;
+    build: impl Fn(&[Contents]) -> Result<T, TlsError> + Send + 'static,
+) -> Result<Reloading<T>, TlsError> {
+    let mut contents = read(&sources)?;
+    let (name, first, mut last_error) = (format!("{sources:?}"), build(&contents)?, None::<TlsError>);
+    let mut reload = move || {
+        let now = read(&sources)?;
+        if now == contents {
+            return Ok(None);
         }
-        state.value.clone()
-    }
-
-    fn reload(&self, state: &mut Loaded<T>) -> Result<(), TlsError> {
-        let contents = read(&self.sources)?;
-        if contents != state.contents {
-            state.value = Arc::new((self.build)(&contents)?);
-            state.contents = contents;
-            tracing::info!(files = ?self.sources, "reloaded the TLS files");
+        let value = build(&now)?;
+        contents = now;
+        tracing::info!(files = ?sources, "reloaded the TLS files");
+        Ok::<_, TlsError>(Some(value))
+    };
+    Ok(Reloading::new(name, first, move || {
+        let result = reload();
+        let error = result.as_ref().err().cloned();
+        if let Some(error) = error.as_ref().filter(|e| last_error.as_ref() != Some(*e)) {
+            tracing::warn!(%error, "cannot reload the TLS files; using the previous ones");
         }
-        Ok(())
-    }
+        last_error = error;
+        result.ok().flatten()
+    }))
 }
 
 fn read(sources: &[Pem]) -> Result<Vec<Contents>, TlsError> {
