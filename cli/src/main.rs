@@ -18,10 +18,7 @@ use tidemill_cli_common::output;
 fn main() -> ExitCode {
     tidemill_runtime::heap::keep_freed();
     let result = args::parse().and_then(|(cli, matches)| commands::run(cli, &matches));
-    if let Some(file) = tidemill_runtime::audit::AuditFile::of_process() {
-        file.close();
-    }
-    match result {
+    let code = match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             if !e.is_quiet() {
@@ -29,5 +26,7 @@ fn main() -> ExitCode {
             }
             ExitCode::from(e.exit as u8)
         }
-    }
+    };
+    tidemill_runtime::logs::flush();
+    code
 }

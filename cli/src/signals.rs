@@ -25,6 +25,7 @@ pub(crate) fn watch(sup: &Supervisor, parent: bool) -> Result<(), CliError> {
             _ = int.recv() => {}
             _ = term.recv() => {}
         }
+        tidemill_runtime::logs::flush();
         std::process::exit(i32::from(Exit::Interrupted as u8));
     });
     Ok(())

@@ -420,6 +420,22 @@ impl Cluster {
         lines.filter(|l| l.contains(" WARN ") || l.contains(" ERROR ")).map(str::to_owned).collect()
     }
 
+    /// Waits until a process has logged a line with all these words. A line may be written after the response that it is about.
+    ///
+    /// # Errors
+    /// There is none in time.
+    pub fn await_line(&self, words: &[&str]) -> Result<()> {
+        let end = Instant::now() + START;
+        let has_line = |text: &str| text.lines().any(|line| words.iter().all(|word| line.contains(word)));
+        while !self.said().iter().any(|(_, text)| has_line(text)) {
+            if Instant::now() >= end {
+                bail!("no line has {words:?}\n{}", self.logs());
+            }
+            std::thread::park_timeout(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
     /// The last lines of every log, without the audit lines.
     #[must_use]
     pub fn logs(&self) -> String {

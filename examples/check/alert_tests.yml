@@ -27,6 +27,29 @@ tests:
               summary: The background task policies keeps failing on a broker.
               runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
       - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
+  - name: A log alerts while it is stuck, and after it has dropped lines.
+    interval: 1m
+    input_series:
+      - series: tidemill_audit_file_delay_seconds{tidemill_dev_cluster="a", instance="one"}
+        values: 0+60x5 0x30
+      - series: tidemill_log_dropped_lines_total{tidemill_dev_cluster="a", instance="two"}
+        values: 0x10 7x25
+    alert_rule_test:
+      - alertname: TidemillLogIsBehind
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, instance: one}
+            exp_annotations:
+              summary: The process at one cannot write its log or its audit file, or has dropped lines.
+              runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+      - alertname: TidemillLogIsBehind
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, instance: two}
+            exp_annotations:
+              summary: The process at two cannot write its log or its audit file, or has dropped lines.
+              runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+      - {alertname: TidemillLogIsBehind, eval_time: 30m, exp_alerts: []}
   - name: The longest drain of a cluster alerts while it needs more than an hour.
     interval: 1m
     input_series:

@@ -2,7 +2,7 @@
 
 use tidemill_metadata::State;
 use tidemill_proto::convert::code_of;
-use tidemill_runtime::audit::{Actor, Change, Outcome, PendingChange};
+use tidemill_runtime::audit::{Actor, Change, Outcome, PendingChanges};
 use tidemill_types::{
     ErrorCode, LedgerId,
     meta::{Command, ControlAction, ControlReply, Rejection, Reply},
@@ -30,35 +30,31 @@ pub(crate) fn failure(status: &Status) -> Outcome {
 }
 
 /// The changes of a command without a session, while it is proposed.
-pub(crate) struct PendingCommand(Vec<PendingChange>);
+pub(crate) struct PendingCommand(PendingChanges);
 
 impl PendingCommand {
     /// Logs what is about to change. Only the leader does, because the others pass the command on.
-    pub(crate) fn begin(node: &Node, command: &Command, actor: impl Fn() -> Actor) -> Self {
+    pub(crate) async fn begin(node: &Node, command: &Command, actor: Actor) -> Self {
         let changes = node.machine.with(|state| describe(state, command));
-        let begin =
-            |change: Change| Change { is_expected: node.leader().0 == node.id, ..change }.begin(actor());
-        Self(changes.into_iter().map(begin).collect())
+        let expected = |change: Change| Some(Change { is_expected: node.leader().0 == node.id, ..change });
+        let logged = PendingChanges::begin(changes.into_iter().map(expected).collect(), &|| actor.clone());
+        Self(logged.await)
     }
 
     /// Logs the outcomes.
-    pub(crate) fn finish(self, proposed: &Proposed) {
+    pub(crate) async fn finish(self, proposed: &Proposed) {
         let rejected = |rejection: &Rejection| Outcome::Failed(ErrorCode::Conflict, rejection.to_string());
-        for (index, pending) in self.0.into_iter().enumerate() {
-            pending.finish(&match proposed {
-                Proposed::Applied(_, Ok(Reply::Control(ControlReply::Each(each)))) => each
-                    .get(index)
-                    .and_then(|result| result.as_ref().err())
-                    .map_or(Outcome::Changed, rejected),
-                Proposed::Applied(_, Ok(_)) => Outcome::Changed,
-                Proposed::Applied(_, Err(rejection)) => rejected(rejection),
-                Proposed::Elsewhere => {
-                    Outcome::Failed(ErrorCode::NotReady, "another member leads".to_owned())
-                }
-                Proposed::Refused(why) => Outcome::Failed(ErrorCode::NotReady, why.clone()),
-                Proposed::Unknown(why) => Outcome::Unknown(ErrorCode::OutcomeUnknown, why.clone()),
-            });
-        }
+        let written = self.0.finish_each(&|index, _| match proposed {
+            Proposed::Applied(_, Ok(Reply::Control(ControlReply::Each(each)))) => {
+                each.get(index).and_then(|result| result.as_ref().err()).map_or(Outcome::Changed, rejected)
+            }
+            Proposed::Applied(_, Ok(_)) => Outcome::Changed,
+            Proposed::Applied(_, Err(rejection)) => rejected(rejection),
+            Proposed::Elsewhere => Outcome::Failed(ErrorCode::NotReady, "another member leads".to_owned()),
+            Proposed::Refused(why) => Outcome::Failed(ErrorCode::NotReady, why.clone()),
+            Proposed::Unknown(why) => Outcome::Unknown(ErrorCode::OutcomeUnknown, why.clone()),
+        });
+        written.await;
     }
 }
 

@@ -195,9 +195,9 @@ impl Node {
                 return false;
             }
         };
-        let pending = PendingCommand::begin(self, &request.command, Actor::internal);
+        let pending = PendingCommand::begin(self, &request.command, Actor::internal()).await;
         let proposed = self.propose(bytes.into(), term).await;
-        pending.finish(&proposed);
+        pending.finish(&proposed).await;
         match proposed {
             Proposed::Applied(_, Ok(_)) => true,
             // Before `Init` there is nothing to do duties for.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use tidemill_operator::{args::Args, run};
+use tidemill_runtime::logs;
 
 fn main() -> ExitCode {
     let args = Args::parse();
@@ -20,11 +21,16 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match runtime.block_on(run(args)) {
+    let code = match runtime.block_on(run(args)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
-            eprintln!("error: {e:#}");
+            let message = format!("error: {e:#}");
+            if !logs::print(&message) {
+                eprintln!("{message}");
+            }
             ExitCode::FAILURE
         }
-    }
+    };
+    logs::flush();
+    code
 }

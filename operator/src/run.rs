@@ -5,7 +5,11 @@ use std::{sync::Arc, time::Duration};
 use anyhow::Context as _;
 use kube::{Api, Client, Resource, api::ListParams};
 use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Schema, Topic, User};
-use tidemill_runtime::{Health, Metrics, Supervisor, http, telemetry};
+use tidemill_runtime::{
+    Health, Metrics, Supervisor, http,
+    logs::{self, LogConfig},
+    telemetry,
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
@@ -35,11 +39,12 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         LogForm::Text => telemetry::LogFormat::Text,
         LogForm::Json => telemetry::LogFormat::Json,
     };
-    telemetry::init_logs(form, &args.log).map_err(|e| anyhow::anyhow!("{e}"))?;
+    logs::start(&LogConfig { format: form, filter: &args.log, prints_audit_lines: false, audit_file: None })?;
     let health = Health::new();
     let pages = Supervisor::new(health.clone());
     let sup = Supervisor::new(health.clone());
     let metrics = Metrics::new();
+    logs::register(&metrics);
     let counters = OperatorMetrics::new(&metrics);
     health.waits_for("lead", "not elected yet");
     http::serve(&pages, args.http, "tidemill-operator", health.clone(), metrics).await?;

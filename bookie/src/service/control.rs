@@ -148,10 +148,10 @@ impl BookieControl for ControlService {
         let code = match self.core.gate(r.identity.as_ref()) {
             Ok(serving) => {
                 let change = Change::new("set read-only", format!("bookie:{}", self.core.config.name));
-                let pending = change.with("read only", r.read_only).begin(actor);
+                let pending = change.with("read only", r.read_only).begin(actor).await;
                 tracing::warn!(read_only = r.read_only, "an administrator changed the read-only setting");
                 serving.engine.set_read_only(r.read_only);
-                pending.finish(&Outcome::Changed);
+                pending.finish(&Outcome::Changed).await;
                 Code::Ok
             }
             Err(code) => code,

@@ -13,6 +13,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
         state: "starting".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         is_stalled: core.watchdog.condition().is_sick(),
+        is_log_behind: tidemill_runtime::logs::is_behind(),
         ..GetInfoResponse::default()
     };
     let Some(serving) = core.any_serving() else { return info };

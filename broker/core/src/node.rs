@@ -10,6 +10,7 @@ use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    access::LineLimit,
     config::BrokerConfig,
     error::{RequestError, quoted},
     identity::member_id,
@@ -27,6 +28,7 @@ pub struct Node {
     memory: Opaque<Arc<Memory>>,
     stopping: CancellationToken,
     background: Background,
+    temporary_lines: Opaque<LineLimit>,
 }
 
 impl Node {
@@ -49,6 +51,7 @@ impl Node {
             memory: Opaque::new(memory),
             stopping,
             background,
+            temporary_lines: Opaque::new(LineLimit::default()),
         }
     }
 
@@ -56,6 +59,11 @@ impl Node {
     #[must_use]
     pub fn background(&self) -> &Background {
         &self.background
+    }
+
+    /// Limits the audit lines about the temporary queues of callers that are no users.
+    pub(crate) fn temporary_lines(&self) -> &LineLimit {
+        &self.temporary_lines
     }
 
     /// The id of the cluster.

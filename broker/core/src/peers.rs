@@ -103,7 +103,7 @@ pub trait Peers: Send + Sync + 'static {
         request: ResetRequest,
     ) -> Forwarded<'a, ResetResult>;
 
-    /// [`Diagnostics::problems`](crate::Diagnostics::problems) of another broker. One of an older version has none.
+    /// [`Diagnostics::problems`](crate::Diagnostics::problems) of another broker, and its own warnings. One of an older version has none.
     fn problems<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -315,9 +315,9 @@ impl Users {
                 ControlAction::DeleteUser { name: name.clone(), version: old.map_or(0, |old| old.version) }
             }
         };
-        let audit = ctx.audit(audit::users::user(name, old, new));
+        let audit = ctx.audit(audit::users::user(name, old, new)).await;
         let sent = self.metadata.client().control(ControlCommand { epoch: ctx.operator_epoch, action });
-        match audit.finish_command(await_decision(ctx, ACTION, sent).await)? {
+        match audit.finish_command(await_decision(ctx, ACTION, sent).await).await? {
             // A deletion that finds no user has reached its goal.
             Ok(_) | Err(Rejection::NotFound { .. }) => {}
             Err(Rejection::VersionMismatch { .. }) => return Ok(false),

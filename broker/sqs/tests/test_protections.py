@@ -4,6 +4,7 @@ import json
 import uuid
 
 import pytest
+from cluster import wait_until
 from support import Queue, drain, subscribe
 
 RAW = {"RawMessageDelivery": "true"}
@@ -93,7 +94,7 @@ def test_a_dead_letter_queue_needs_the_grants_of_the_user_who_subscribed(secure,
     sns = secure.client(user, attempts=10, service="sns")
     subscription = subscribe(sns, topic, queue, RedrivePolicy=redrive_to(letters), **RAW)
     assert "lacks the grants" in warning_of(sns, subscription)
-    assert "RedrivePolicy has no effect" in secure.log.read_text()
+    wait_until("the warning", lambda: "RedrivePolicy has no effect" in secure.log.read_text())
     secure.cli("topic", "alter", queue.name, "--config=read.only=true")
     admin_sns.publish(TopicArn=topic, Message="denied")
     assert drain(letters) == []
@@ -111,7 +112,12 @@ def test_a_missing_protection_is_logged_and_shown(secure, root):
     topic = sns.create_topic(Name="secret", Attributes={"KmsMasterKeyId": "k"})["TopicArn"]
     sns.set_topic_attributes(TopicArn=topic, AttributeName="Policy", AttributeValue='{"Statement": []}')
 
-    logged = [line for line in secure.log.read_text().splitlines() if "lacks a protection" in line and "secret" in line]
+    def warnings():
+        lines = secure.log.read_text().splitlines()
+        return [line for line in lines if "lacks a protection" in line and "secret" in line]
+
+    wait_until("the warnings", lambda: len(warnings()) >= 4)
+    logged = warnings()
     assert len(logged) == 4, logged
     for text in [
         "\n".join(logged),

@@ -191,6 +191,17 @@ groups:
         annotations:
           summary: "The background task {{ $labels.task }} keeps failing on a broker."
           runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+      - alert: TidemillLogIsBehind
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, instance) (
+          tidemill_log_delay_seconds > 60 or tidemill_audit_file_delay_seconds > 60
+          or increase(tidemill_log_dropped_lines_total[15m]) > 0 or increase(tidemill_audit_file_dropped_lines_total[15m]) > 0)
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The process at {{ $labels.instance }} cannot write its log or its audit file, or has dropped lines."
+          runbook_url: docs/ops/alerts.md#tidemilllogisbehind
       - alert: TidemillGroupLagHigh
         expr: >-
           sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag) > 100000

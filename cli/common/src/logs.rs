@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use tidemill_runtime::{
-    audit::AuditFile,
+    logs::{self, LogConfig, LogError},
     telemetry::{LogFormat, init_logs},
 };
 
@@ -15,28 +15,46 @@ use crate::{
 /// Variable with the log filter.
 pub const LOG_ENV: &str = "TIDEMILL_LOG";
 
-/// Starts logging to stderr with `default` unless the variable says otherwise.
+/// Starts the log of a command, with the filter `default` unless the variable says otherwise.
 pub fn start(global: &Global, default: &str) -> Result<(), CliError> {
-    let filter = std::env::var(LOG_ENV).unwrap_or_else(|_| default.to_owned());
-    let format = match (global.log_format, global.color) {
+    init_logs(format(global), &filter(default)).map_err(invalid_filter)
+}
+
+/// As [`start`], for a server, which never waits for its logs. `audit_file` is the value of `--audit-log-file`.
+pub fn start_server(
+    global: &Global,
+    default: &str,
+    prints_audit_lines: bool,
+    audit_file: Option<&Path>,
+) -> Result<(), CliError> {
+    let config =
+        LogConfig { format: format(global), filter: &filter(default), prints_audit_lines, audit_file };
+    logs::start(&config).map_err(|error| match error {
+        LogError::AuditFile(error) => {
+            let file = audit_file.unwrap_or(Path::new(""));
+            CliError::usage("--audit-log-file", format!("cannot open {file:?}: {error}"))
+                .help("name a file in a folder that exists and that this user may write to")
+        }
+        LogError::Start(why) => invalid_filter(why),
+    })
+}
+
+fn filter(default: &str) -> String {
+    std::env::var(LOG_ENV).unwrap_or_else(|_| default.to_owned())
+}
+
+fn format(global: &Global) -> LogFormat {
+    match (global.log_format, global.color) {
         (Format::Json, _) => LogFormat::Json,
         (Format::Text, Color::Auto) => LogFormat::Text,
         (Format::Text, Color::Always) => LogFormat::Coloured,
         (Format::Text, Color::Never) => LogFormat::Plain,
-    };
-    init_logs(format, &filter).map_err(|e| {
-        CliError::usage("logging", e)
-            .help("set TIDEMILL_LOG to a level or a list of filters, for example info,tidemill_bookie=debug")
-    })
+    }
 }
 
-/// Opens the file of `--audit-log-file`. Call it before [`start`].
-pub fn open_audit_file(file: Option<&Path>) -> Result<(), CliError> {
-    let Some(file) = file else { return Ok(()) };
-    AuditFile::open(file).and_then(AuditFile::install).map_err(|e| {
-        CliError::usage("--audit-log-file", format!("cannot open {file:?}: {e}"))
-            .help("name a file in a folder that exists and that this user may write to")
-    })
+fn invalid_filter(why: String) -> CliError {
+    CliError::usage("logging", why)
+        .help("set TIDEMILL_LOG to a level or a list of filters, for example info,tidemill_bookie=debug")
 }
 
 /// What a server process says by itself: all but the chatter of the library under the metadata quorum, whose news the quorum tells in

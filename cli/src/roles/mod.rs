@@ -23,7 +23,6 @@ use tidemill_cli_common::{
 };
 use tidemill_runtime::{
     Health, Metrics, Supervisor,
-    audit::AuditFile,
     config::{ConfigError, Layers},
     http,
     metrics_token::MetricsToken,
@@ -136,8 +135,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
         // Printed first, because it shows where a rejected value came from.
         tidemill_cli_common::output::print(&layers.print())?;
     } else {
-        logs::open_audit_file(flags.audit_log_file.as_deref())?;
-        logs::start(global, logs::level(global, logs::SERVER))?;
+        logs::start_server(global, logs::level(global, logs::SERVER), true, flags.audit_log_file.as_deref())?;
     }
     if !flags.print_config
         && let Some(settings) = R::allocator_settings(&config)
@@ -196,9 +194,7 @@ async fn serve<R: Role>(args: &RoleFlags, config: R::Config) -> Result<(), CliEr
 /// A registry with the metrics that belong to no role.
 pub(crate) fn process_metrics() -> Metrics {
     let metrics = Metrics::new();
-    if let Some(file) = AuditFile::of_process() {
-        file.register(&metrics);
-    }
+    tidemill_runtime::logs::register(&metrics);
     metrics
 }
 

@@ -78,6 +78,8 @@ pub struct MetaStatus {
     pub total_bytes: u64,
     /// What it can still write there.
     pub free_bytes: u64,
+    /// Whether its process cannot write its logs fast enough.
+    pub is_log_behind: bool,
 }
 
 /// One step of a change of members.
@@ -277,6 +279,7 @@ impl From<StatusResponse> for MetaStatus {
         let id = |b: &[u8]| uuid::Uuid::from_slice(b).ok();
         Self {
             disk: r.disk().into(),
+            is_log_behind: r.is_log_behind,
             total_bytes: r.total_bytes,
             free_bytes: r.free_bytes,
             node: r.node,

@@ -2,7 +2,7 @@
 //!
 //! | feature | adds |
 //! | --- | --- |
-//! | none | [`defaults`], [`retry`], [`Opaque`] and dialling in [`net`]: what the client library needs |
+//! | none | [`defaults`], [`retry`], [`reload`], [`Opaque`] and dialling in [`net`]: what the client library needs |
 //! | `server` (default) | everything else that the roles need |
 //! | `test-util` | the simulated disk, switches for safety rules and tokio's paused clock; never in a release binary |
 
@@ -28,6 +28,8 @@ pub mod http;
 #[cfg(feature = "server")]
 pub mod io;
 #[cfg(feature = "server")]
+pub mod logs;
+#[cfg(feature = "server")]
 pub mod memory;
 #[cfg(feature = "server")]
 pub mod metrics_token;
@@ -39,6 +41,7 @@ mod opaque;
 pub mod open_files;
 #[cfg(feature = "server")]
 mod pace;
+pub mod reload;
 pub mod retry;
 #[cfg(feature = "server")]
 pub mod shutdown;

@@ -4,16 +4,12 @@ use std::{collections::HashMap, io::IsTerminal, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
-use tracing::Subscriber;
 use tracing_subscriber::{
     EnvFilter, Layer,
-    filter::{FilterExt, LevelFilter, filter_fn},
-    fmt::{self, MakeWriter},
+    fmt::{self, MakeWriter, writer::BoxMakeWriter},
     layer::SubscriberExt,
     util::SubscriberInitExt,
 };
-
-use crate::audit::{self, AuditFile};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,42 +25,33 @@ pub enum LogFormat {
     Json,
 }
 
-/// Starts logging to stderr. `filter` follows the syntax of `tracing`'s env filter, such as `info,tidemill_bookie=debug`.
-/// It applies neither to the audit lines of changes, nor to the [`AuditFile`] of the process.
+/// Starts the log of a command, which waits for standard error as for its other output. A server uses [`crate::logs::start`].
+/// `filter` follows the syntax of `tracing`'s env filter, such as `info,tidemill_bookie=debug`.
 ///
 /// # Errors
 /// A filter that does not parse, or logging that was started already.
 pub fn init_logs(format: LogFormat, filter: &str) -> Result<(), String> {
-    let filter = EnvFilter::try_new(filter).map_err(|e| format!("log filter {filter:?}: {e}"))?;
-    let subscriber = subscriber(format, filter, std::io::stderr, AuditFile::of_process().cloned());
-    subscriber.try_init().map_err(|e| e.to_string())
+    init_tracing(format, filter, std::io::stderr)
 }
 
-/// Writes to `output` what `filter` selects and the audit lines of changes, and to `audit_file` all audit lines.
-pub(crate) fn subscriber(
+/// Writes to `output` the lines that `filter` selects.
+pub(crate) fn init_tracing(
     format: LogFormat,
-    filter: EnvFilter,
+    filter: &str,
     output: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
-    audit_file: Option<AuditFile>,
-) -> impl Subscriber + Send + Sync {
-    let general = fmt::layer().with_writer(output);
-    let general = match format {
-        LogFormat::Json => general.json().flatten_event(true).boxed(),
+) -> Result<(), String> {
+    let filter = EnvFilter::try_new(filter).map_err(|e| format!("log filter {filter:?}: {e}"))?;
+    let lines = fmt::layer().with_writer(BoxMakeWriter::new(output));
+    let lines = match format {
+        LogFormat::Json => lines.json().flatten_event(true).boxed(),
         LogFormat::Text => {
             let wanted = std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty());
-            general.with_ansi(wanted && std::io::stderr().is_terminal()).boxed()
+            lines.with_ansi(wanted && std::io::stderr().is_terminal()).boxed()
         }
-        LogFormat::Coloured => general.with_ansi(true).boxed(),
-        LogFormat::Plain => general.with_ansi(false).boxed(),
+        LogFormat::Coloured => lines.with_ansi(true).boxed(),
+        LogFormat::Plain => lines.with_ansi(false).boxed(),
     };
-    let changes = filter_fn(audit::is_change).with_max_level_hint(LevelFilter::INFO);
-    let mut layers = vec![general.with_filter(filter.or(changes)).boxed()];
-    if let Some(file) = audit_file {
-        let all = filter_fn(|line| line.target() == audit::TARGET).with_max_level_hint(LevelFilter::INFO);
-        let json = fmt::layer().json().flatten_event(true).with_writer(move || file.clone());
-        layers.push(json.with_filter(all).boxed());
-    }
-    tracing_subscriber::registry().with(layers)
+    tracing_subscriber::registry().with(lines.with_filter(filter)).try_init().map_err(|e| e.to_string())
 }
 
 /// A registry that all roles of a process share. Names get the prefix `tidemill_`; a role registers under its own

@@ -15,6 +15,7 @@ mod groups;
 mod growth;
 mod health;
 mod hold;
+mod hung_files;
 mod identity;
 mod input;
 mod mirror_commands;

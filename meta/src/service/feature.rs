@@ -56,13 +56,13 @@ pub(super) async fn raise(
     if wanted > level {
         let change =
             audit::of_cluster("raise feature level").with("level", format_args!("{level} -> {wanted}"));
-        let pending = change.begin(actor);
+        let pending = change.begin(actor).await;
         if !propose(node, wanted).await {
             let status = refuse_for_now(ErrorCode::NotReady, "the level was not committed yet", AGAIN_MS);
-            pending.finish(&audit::failure(&status));
+            pending.finish(&audit::failure(&status)).await;
             return Err(status);
         }
-        pending.finish(&tidemill_runtime::audit::Outcome::Changed);
+        pending.finish(&tidemill_runtime::audit::Outcome::Changed).await;
     }
     Ok(answer(node.machine.with(State::feature_level), highest))
 }

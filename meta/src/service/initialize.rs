@@ -38,11 +38,11 @@ pub(super) async fn initialize(
         let peers = empty_peers(node, &r.voters).await?;
         let change =
             audit::of_cluster("create quorum").with("id", cluster).with("voters", r.voters.join(","));
-        let pending = change.begin(actor);
+        let pending = change.begin(actor).await;
         let created = node.raft.initialize(peers).await;
         let created =
             created.map_err(|e| refuse(ErrorCode::Conflict, &format!("this member is no longer empty: {e}")));
-        pending.finish(&created.as_ref().map_or_else(audit::failure, |()| Outcome::Changed));
+        pending.finish(&created.as_ref().map_or_else(audit::failure, |()| Outcome::Changed)).await;
         created?;
     }
     name_the_cluster(node, cluster, &r).await?;

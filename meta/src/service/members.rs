@@ -49,15 +49,17 @@ pub(super) async fn change(
     let change = r.change.ok_or_else(|| invalid("change", "one of add, remove, readdress"))?;
     let (described, is_local) = (describe(node, &change), matches!(change, Change::Readdress(_)));
     let is_expected = is_local || node.leader().0 == node.id;
-    let pending = audit::Change { is_expected, ..described }.begin(actor);
+    let pending = audit::Change { is_expected, ..described }.begin(actor).await;
     let result = Box::pin(apply(service, change)).await;
-    pending.finish(&match &result {
-        Ok(response) if is_local || matches!(response.outcome, Some(Outcome::Done(_))) => {
-            audit::Outcome::Changed
-        }
-        Ok(_) => audit::Outcome::Failed(ErrorCode::NotReady, "another member leads".to_owned()),
-        Err(status) => failure(status),
-    });
+    pending
+        .finish(&match &result {
+            Ok(response) if is_local || matches!(response.outcome, Some(Outcome::Done(_))) => {
+                audit::Outcome::Changed
+            }
+            Ok(_) => audit::Outcome::Failed(ErrorCode::NotReady, "another member leads".to_owned()),
+            Err(status) => failure(status),
+        })
+        .await;
     result
 }
 

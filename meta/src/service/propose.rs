@@ -72,11 +72,15 @@ pub(super) async fn propose(
     // The semaphore is never closed.
     let _turn =
         node.proposals_in_raft.acquire().await.map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
-    let pending = audited
-        .map(|command| PendingCommand::begin(node, &command, || audit::actor(&sender, "Meta/Propose")));
+    let pending = match audited {
+        Some(command) => {
+            Some(PendingCommand::begin(node, &command, audit::actor(&sender, "Meta/Propose")).await)
+        }
+        None => None,
+    };
     let proposed = node.propose(r.request, None).await;
     if let Some(pending) = pending {
-        pending.finish(&proposed);
+        pending.finish(&proposed).await;
     }
     match proposed {
         Proposed::Applied(revision, result) => {

@@ -76,6 +76,7 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         disk: tidemill_proto::meta::DiskCondition::from(condition).into(),
         total_bytes: space.as_ref().map_or(0, |space| space.total),
         free_bytes: space.as_ref().map_or(0, |space| space.free),
+        is_log_behind: tidemill_runtime::logs::is_behind(),
         placement: node.duties.placement.status(),
         repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten(),
     })

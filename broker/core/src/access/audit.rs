@@ -1,15 +1,19 @@
-//! The audit lines that may be thinned: decisions about access, logins and failed logins. Those of changes are in `crate::audit`.
+//! The audit lines that may be thinned: decisions about access, logins and failed logins, and the limit of
+//! those about temporary queues. Those of changes are in `crate::audit`.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_runtime::audit::{Actor, TARGET};
+use tidemill_runtime::{
+    audit::{Actor, Thinning},
+    logs::Line,
+};
 use tokio::time::Instant;
 
 use super::{
     ListenerName, RequestContext,
     metrics::AccessMetrics,
-    principal::{Method, Principal},
+    principal::{Kind, Method, Principal},
     quota::Bucket,
 };
 use crate::error::RequestError;
@@ -30,19 +34,10 @@ enum Class {
     Denied,
     Login,
     FailedLogin,
+    Temporary,
 }
 
 impl Class {
-    /// The message of its lines.
-    fn message(self) -> &'static str {
-        match self {
-            Self::Allowed => "allowed",
-            Self::Denied => "denied",
-            Self::Login => "authenticated",
-            Self::FailedLogin => "authentication failed",
-        }
-    }
-
     /// Its name in a count of suppressed lines. A search for its message does not find that line.
     fn name(self) -> &'static str {
         match self {
@@ -50,6 +45,7 @@ impl Class {
             Self::Denied => "denials",
             Self::Login => "logins",
             Self::FailedLogin => "failed logins",
+            Self::Temporary => "temporary queues",
         }
     }
 }
@@ -57,10 +53,14 @@ impl Class {
 /// Limits the lines of one principal, so that it can neither flood the log nor hide the lines of others.
 pub(super) struct Auditor {
     metrics: AccessMetrics,
-    limits: Arc<Mutex<[Limit; 4]>>,
+    limit: LineLimit,
     /// Where and when it last used the console.
     console: Mutex<Option<(Option<IpAddr>, Instant)>>,
 }
+
+/// A limit for each [`Class`]. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct LineLimit(Arc<Mutex<[Limit; 5]>>);
 
 #[derive(Default)]
 struct Limit {
@@ -71,7 +71,7 @@ struct Limit {
 
 /// Logs the lines that no later line has counted. It does so when it is dropped, so that a shutdown does not lose them.
 struct Report {
-    limits: Arc<Mutex<[Limit; 4]>>,
+    limits: LineLimit,
     class: Class,
     principal: String,
 }
@@ -79,25 +79,22 @@ struct Report {
 impl Drop for Report {
     fn drop(&mut self) {
         let suppressed = {
-            let limit = &mut self.limits.lock()[self.class as usize];
+            let limit = &mut self.limits.0.lock()[self.class as usize];
             limit.has_report = false;
             std::mem::take(&mut limit.suppressed)
         };
         if suppressed > 0 {
-            tracing::info!(target: TARGET, principal = self.principal, kind = self.class.name(), suppressed, "lines suppressed");
+            let line = Line::new("lines suppressed").text("principal", &self.principal);
+            line.text("kind", self.class.name()).number("suppressed", suppressed).log_thinned();
         }
     }
 }
 
-impl Auditor {
-    pub(super) fn new(metrics: &AccessMetrics) -> Self {
-        Self { metrics: metrics.clone(), limits: Arc::default(), console: Mutex::default() }
-    }
-
+impl LineLimit {
     /// If a line may be written, the number of lines that were suppressed before it and are not reported yet.
     fn pass(&self, class: Class, principal: &Principal) -> Option<u64> {
         let has_report = {
-            let limit = &mut self.limits.lock()[class as usize];
+            let limit = &mut self.0.lock()[class as usize];
             if limit.bucket.try_take(RATE, BURST) {
                 return Some(std::mem::take(&mut limit.suppressed));
             }
@@ -105,8 +102,7 @@ impl Auditor {
             std::mem::replace(&mut limit.has_report, true)
         };
         if !has_report {
-            let report =
-                Report { limits: self.limits.clone(), class, principal: principal.name().to_owned() };
+            let report = Report { limits: self.clone(), class, principal: principal.name().to_owned() };
             if let Ok(runtime) = tokio::runtime::Handle::try_current() {
                 runtime.spawn(async move {
                     tokio::time::sleep(REPORT_DELAY).await;
@@ -115,6 +111,23 @@ impl Auditor {
             }
         }
         None
+    }
+}
+
+/// A line about the client of `ctx`, which acts as `principal`.
+fn line_of(ctx: &RequestContext, principal: &str, method: Method, message: &'static str) -> Line {
+    with_client(Line::new(message).text("principal", principal).text("method", method.as_str()), ctx)
+}
+
+fn with_client(line: Line, ctx: &RequestContext) -> Line {
+    line.text("listener", ctx.listener.0)
+        .address("remote", ctx.remote)
+        .optional("operation", ctx.operation.as_deref())
+}
+
+impl Auditor {
+    pub(super) fn new(metrics: &AccessMetrics) -> Self {
+        Self { metrics: metrics.clone(), limit: LineLimit::default(), console: Mutex::default() }
     }
 
     pub(super) fn decision(
@@ -126,22 +139,15 @@ impl Auditor {
         error: Option<&RequestError>,
     ) {
         self.metrics.denials.inc_by(error.is_some().into());
-        let class = if error.is_some() { Class::Denied } else { Class::Allowed };
-        let Some(suppressed) = self.pass(class, &ctx.principal) else { return };
-        tracing::info!(
-            target: TARGET,
-            principal = ctx.principal.name(),
-            method = method.as_str(),
-            listener = ctx.listener.0,
-            remote = ctx.remote.map(tracing::field::display),
-            operation = ctx.operation.as_deref(),
-            permission,
-            resource = resource(),
-            code = error.map(|e| e.code().wire()),
-            suppressed,
-            "{}",
-            class.message(),
-        );
+        let (class, message) =
+            if error.is_some() { (Class::Denied, "denied") } else { (Class::Allowed, "allowed") };
+        let Some(suppressed) = self.limit.pass(class, &ctx.principal) else { return };
+        line_of(ctx, ctx.principal.name(), method, message)
+            .text("permission", permission)
+            .text("resource", &resource())
+            .optional("code", error.map(|e| e.code().wire()))
+            .number("suppressed", suppressed)
+            .log_thinned();
     }
 
     pub(super) fn login(&self, ctx: &RequestContext, principal: &Principal) {
@@ -152,18 +158,10 @@ impl Auditor {
                 return;
             }
         }
-        let Some(suppressed) = self.pass(Class::Login, principal) else { return };
-        tracing::info!(
-            target: TARGET,
-            principal = principal.name(),
-            method = principal.method().as_str(),
-            listener = ctx.listener.0,
-            remote = ctx.remote.map(tracing::field::display),
-            operation = ctx.operation.as_deref(),
-            suppressed,
-            "{}",
-            Class::Login.message(),
-        );
+        let Some(suppressed) = self.limit.pass(Class::Login, principal) else { return };
+        line_of(ctx, principal.name(), principal.method(), "authenticated")
+            .number("suppressed", suppressed)
+            .log_thinned();
     }
 
     /// `user` must exist. Any other name could be a password that was typed into the wrong field.
@@ -174,23 +172,26 @@ impl Auditor {
         error: &RequestError,
     ) {
         self.metrics.failed_authentications.inc();
-        let Some(suppressed) = self.pass(Class::FailedLogin, &Principal::default()) else { return };
-        tracing::info!(
-            target: TARGET,
-            user,
-            listener = ctx.listener.0,
-            remote = ctx.remote.map(tracing::field::display),
-            operation = ctx.operation.as_deref(),
-            code = error.code().wire(),
-            reason = error.to_string(),
-            suppressed,
-            "{}",
-            Class::FailedLogin.message(),
-        );
+        let Some(suppressed) = self.limit.pass(Class::FailedLogin, &Principal::default()) else { return };
+        with_client(Line::new("authentication failed").optional("user", user), ctx)
+            .text("code", error.code().wire())
+            .text("reason", &error.to_string())
+            .number("suppressed", suppressed)
+            .log_thinned();
     }
 }
 
 impl RequestContext {
+    /// Thins this caller's lines about temporary queues. Callers that are no users share the limit `shared`.
+    pub(crate) fn temporary_thinning(&self, shared: &LineLimit) -> Thinning {
+        let limit = match &self.principal.0 {
+            Kind::User(caller) => caller.account.auditor.limit.clone(),
+            Kind::Unauthenticated | Kind::System | Kind::Trusted(_) => shared.clone(),
+        };
+        let principal = self.principal.clone();
+        Box::new(move || limit.pass(Class::Temporary, &principal))
+    }
+
     /// Who makes this request's changes.
     pub(crate) fn actor(&self) -> Actor {
         let is_own_work = self.client.is_none();
@@ -210,10 +211,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn suppressed_lines_are_counted_once_by_the_next_line_or_a_report() {
-        let auditor = Auditor::new(&AccessMetrics::default());
-        let pass = || auditor.pass(Class::Denied, &Principal::default());
+        let limit = LineLimit::default();
+        let pass = || limit.pass(Class::Denied, &Principal::default());
         assert_eq!((0..BURST + 7).filter_map(|_| pass()).count() as u64, BURST);
-        assert_eq!(auditor.pass(Class::Login, &Principal::default()), Some(0));
+        assert_eq!(limit.pass(Class::Login, &Principal::default()), Some(0));
         tokio::time::advance(Duration::from_millis(110)).await;
         assert_eq!([pass(), pass(), pass()], [Some(7), Some(0), None]);
         tokio::time::sleep(2 * REPORT_DELAY).await;

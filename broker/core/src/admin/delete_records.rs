@@ -55,9 +55,11 @@ impl Admin {
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
                 let request = DeleteRecords { topic: topic.name.to_string(), partition, before };
                 // The owner logs it too, but does not know the client's address.
-                let audit = ctx.audit(change.with_some("before", before));
+                let audit = ctx.audit(change.with_some("before", before)).await;
                 let truncated = self.router.send(ctx, &owner, request).await;
-                return audit.finish_with(truncated, |done, change| change.with("log start", done.log_start));
+                return audit
+                    .finish_with(truncated, |done, change| change.with("log start", done.log_start))
+                    .await;
             }
             let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
             // The topic may have become read-only, or writable, through another broker a moment ago.
@@ -72,14 +74,15 @@ impl Admin {
                 _ => log.delete_records(before),
             };
             let start = log.log_start();
-            let audit = ctx.audit(change.with_move("log start", Some(start.0), Some(before.max(start).0)));
+            let audit =
+                ctx.audit(change.with_move("log start", Some(start.0), Some(before.max(start).0))).await;
             let moved = ctx.deadline.bound(deletion).await.map_err(|_| RequestError::deadline_unknown())?;
             // The quorum refuses if the topic has become protected meanwhile, and a retry would not help then.
             if matches!(moved, Err(FetchError::Unavailable(_)))
                 && self.metadata.refresh_metadata(ctx).await.is_ok()
                 && let Err(protected) = check_protection()
             {
-                return audit.finish(Err(protected));
+                return audit.finish(Err(protected)).await;
             }
             let moved = moved.map_err(|e| match e {
                 FetchError::NotOwner => self.ownership.not_here(&topic, id),
@@ -95,7 +98,7 @@ impl Admin {
                 }
                 e => RequestError::new(e.code(), format!("delete records of {}: {e}", name_of(&topic, id))),
             });
-            let log_start = audit.finish_if(moved, |log_start| *log_start > start)?;
+            let log_start = audit.finish_if(moved, |log_start| *log_start > start).await?;
             Ok(Truncated { log_start, high_watermark: log.high_watermark() })
         })
     }

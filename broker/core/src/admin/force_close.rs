@@ -49,16 +49,19 @@ impl Admin {
             } else {
                 tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
                 let partition = self.metadata.partition_label(record.partition);
-                let audit =
-                    ctx.audit(Change::new("force-close ledger", "ledger", id).with("partition", partition));
+                let audit = ctx
+                    .audit(Change::new("force-close ledger", "ledger", id).with("partition", partition))
+                    .await;
                 let closed = ctx.deadline.bound(force_close(self.ownership.logs(), &view, id)).await;
                 let closed = closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed);
                 let range = |lost: &LostRecords| {
                     format!("{}..{}", lost.from, lost.to.map(|to| to.to_string()).unwrap_or_default())
                 };
-                audit.finish_with(closed, |(_, lost), change| {
-                    change.with_each("lost offsets", lost.iter().map(range))
-                })?
+                audit
+                    .finish_with(closed, |(_, lost), change| {
+                        change.with_each("lost offsets", lost.iter().map(range))
+                    })
+                    .await?
             };
             Ok((self.ledger_info(record), lost))
         })

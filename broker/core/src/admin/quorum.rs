@@ -55,16 +55,23 @@ impl Admin {
                 }
             }
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let audit = ctx.audit(match change {
-                MemberChange::Add(address) => Change::cluster("add quorum member").with("address", address),
-                MemberChange::Remove(node) => Change::cluster("remove quorum member").with("node", node),
-                MemberChange::Readdress { node, address } => {
-                    Change::cluster("readdress quorum member").with("node", node).with("address", address)
-                }
-            });
-            audit.finish(
-                await_decision(ctx, "change the quorum", self.metadata.client().change_members(change)).await,
-            )
+            let audit = ctx
+                .audit(match change {
+                    MemberChange::Add(address) => {
+                        Change::cluster("add quorum member").with("address", address)
+                    }
+                    MemberChange::Remove(node) => Change::cluster("remove quorum member").with("node", node),
+                    MemberChange::Readdress { node, address } => {
+                        Change::cluster("readdress quorum member").with("node", node).with("address", address)
+                    }
+                })
+                .await;
+            audit
+                .finish(
+                    await_decision(ctx, "change the quorum", self.metadata.client().change_members(change))
+                        .await,
+                )
+                .await
         })
     }
 
@@ -95,14 +102,19 @@ impl Admin {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let old = self.metadata.feature_level(&ctx.elevated()).await?;
-            let audit = ctx.audit(
-                Change::cluster("raise feature level").with_some("requested", (level > 0).then_some(level)),
-            );
+            let audit = ctx
+                .audit(
+                    Change::cluster("raise feature level")
+                        .with_some("requested", (level > 0).then_some(level)),
+                )
+                .await;
             let sent = self.metadata.client().raise_feature_level(level, false);
-            audit.finish_each(await_decision(ctx, "raise the feature level", sent).await, |new, _, change| {
-                *change = change.clone().with_move("level", Some(old.into()), Some(new.level.into()));
-                Outcome::changed_if(new.level != old)
-            })
+            audit
+                .finish_each(await_decision(ctx, "raise the feature level", sent).await, |new, _, change| {
+                    *change = change.clone().with_move("level", Some(old.into()), Some(new.level.into()));
+                    Outcome::changed_if(new.level != old)
+                })
+                .await
         })
     }
 }

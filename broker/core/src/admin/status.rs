@@ -138,6 +138,7 @@ mod tests {
             repair: None,
             placement: None,
             warnings: None,
+            is_log_behind: false,
             disk: tidemill_types::disk::DiskCondition::Working,
             total_bytes: 0,
             free_bytes: 0,

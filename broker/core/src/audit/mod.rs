@@ -1,8 +1,8 @@
 //! Describes changes for the audit log. Whatever sends a change to the quorum, a coordinator or a partition's owner wraps it:
 //!
 //! ```text
-//! let audit = ctx.audit(Change::topic("delete records", name).with("before", offset));
-//! audit.finish(log.delete_records(offset).await)
+//! let audit = ctx.audit(Change::topic("delete records", name).with("before", offset)).await;
+//! audit.finish(log.delete_records(offset).await).await
 //! ```
 //!
 //! The commands that pass through `Metadata` are described there, so their callers need nothing. The lines of refusals, reads and
@@ -24,5 +24,5 @@ pub(crate) use tidemill_runtime::audit::Outcome;
 
 pub(crate) use self::{
     change::{Change, Fields},
-    pending::{Audit, control_outcome, outcome_of},
+    pending::{Audit, Logged, control_outcome, outcome_of},
 };

@@ -1,26 +1,66 @@
 //! Logs a request's changes and their outcomes.
 
-use tidemill_runtime::audit::{Outcome, PendingChange};
+use std::{
+    pin::Pin,
+    task::{Context, Poll, ready},
+};
+
+use futures::{FutureExt, future::BoxFuture};
+use tidemill_runtime::audit::{Outcome, PendingChanges};
 use tidemill_types::meta::{ControlReply, Rejection, RoutingDone, TopicDone, TopicTombstoned};
 
 use super::{Change, text::cleaned};
-use crate::{access::RequestContext, error::RequestError};
+use crate::{
+    access::{LineLimit, RequestContext},
+    error::RequestError,
+};
 
 /// Changes that are in progress. If it is dropped, their outcome is logged as unknown.
 #[must_use = "dropping it logs an unknown outcome"]
-pub(crate) struct Audit(Vec<PendingChange>);
+pub(crate) struct Audit(PendingChanges);
+
+/// Resolves with a request's result once its audit lines are written. It is no `async fn`, which would be compiled for each caller.
+#[must_use = "the lines must be written before the response"]
+pub(crate) struct Logged<T> {
+    written: BoxFuture<'static, ()>,
+    result: Option<Result<T, RequestError>>,
+}
+
+impl<T> Unpin for Logged<T> {}
+
+impl<T> Future for Logged<T> {
+    type Output = Result<T, RequestError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        ready!(self.written.poll_unpin(cx));
+        self.result.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}
 
 impl RequestContext {
     /// Logs a change before it is attempted.
-    pub(crate) fn audit(&self, change: Change) -> Audit {
+    pub(crate) fn audit(&self, change: Change) -> BoxFuture<'static, Audit> {
         self.audit_each([Some(change)])
     }
 
     /// Logs the changes of one command. `None` stands for an item that is not worth a line.
-    pub(crate) fn audit_each(&self, changes: impl IntoIterator<Item = Option<Change>>) -> Audit {
-        let begin =
-            |change: Option<Change>| change.map(|change| change.0.begin(self.actor())).unwrap_or_default();
-        Audit(changes.into_iter().map(begin).collect())
+    pub(crate) fn audit_each(
+        &self,
+        changes: impl IntoIterator<Item = Option<Change>>,
+    ) -> BoxFuture<'static, Audit> {
+        let changes = changes.into_iter().map(|change| change.map(|change| change.0)).collect();
+        Box::pin(PendingChanges::begin(changes, &|| self.actor()).map(Audit))
+    }
+
+    /// For the changes of temporary queues and their bindings, which some clients make for every request. Their lines are thinned
+    /// like those of reads. Callers that are no users share the limit `shared`.
+    pub(crate) fn audit_temporary(
+        &self,
+        shared: &LineLimit,
+        changes: impl IntoIterator<Item = Change>,
+    ) -> Audit {
+        let changes = changes.into_iter().map(|change| change.0).collect();
+        Audit(PendingChanges::thinned(changes, &|| self.actor(), self.temporary_thinning(shared)))
     }
 }
 
@@ -67,7 +107,7 @@ pub(crate) fn control_outcome(reply: &ControlReply, index: usize) -> Outcome {
 
 impl Audit {
     /// Logs that the changes took effect, unless `result` is an error. Returns `result`.
-    pub(crate) fn finish<T>(self, result: Result<T, RequestError>) -> Result<T, RequestError> {
+    pub(crate) fn finish<T>(self, result: Result<T, RequestError>) -> Logged<T> {
         self.finish_each(result, |_, _, _| Outcome::Changed)
     }
 
@@ -76,7 +116,7 @@ impl Audit {
         self,
         result: Result<T, RequestError>,
         describe: impl Fn(&T, Change) -> Change,
-    ) -> Result<T, RequestError> {
+    ) -> Logged<T> {
         self.finish_each(result, |value, _, change| {
             *change = describe(value, change.clone());
             Outcome::Changed
@@ -88,7 +128,7 @@ impl Audit {
         self,
         result: Result<T, RequestError>,
         is_changed: impl Fn(&T) -> bool,
-    ) -> Result<T, RequestError> {
+    ) -> Logged<T> {
         self.finish_each(result, |value, _, _| Outcome::changed_if(is_changed(value)))
     }
 
@@ -96,7 +136,7 @@ impl Audit {
     pub(crate) fn finish_command<T>(
         self,
         result: Result<Result<T, Rejection>, RequestError>,
-    ) -> Result<Result<T, Rejection>, RequestError> {
+    ) -> Logged<Result<T, Rejection>> {
         self.finish_each(result, |decision, _, _| outcome_of(decision, |_| Outcome::Changed))
     }
 
@@ -105,22 +145,20 @@ impl Audit {
         self,
         result: Result<T, RequestError>,
         outcome: impl Fn(&T, usize, &mut Change) -> Outcome,
-    ) -> Result<T, RequestError> {
-        self.log_outcomes(&|index, change| match &result {
+    ) -> Logged<T> {
+        let written = self.log_outcomes(&|index, change| match &result {
             Ok(value) => outcome(value, index, change),
             Err(error) => failure(error),
         });
-        result
+        Logged { written, result: Some(result) }
     }
 
-    fn log_outcomes(self, outcome: &dyn Fn(usize, &mut Change) -> Outcome) {
-        for (index, mut pending) in self.0.into_iter().enumerate() {
-            let Some(logged) = pending.change_mut() else { continue };
+    fn log_outcomes(self, outcome: &dyn Fn(usize, &mut Change) -> Outcome) -> BoxFuture<'static, ()> {
+        self.0.finish_each(&|index, logged| {
             let mut change = Change(logged.clone());
             let outcome = outcome(index, &mut change);
-            // A request that was logged gets its outcome too.
-            *logged = change.expected(logged.is_expected).0;
-            pending.finish(&outcome);
-        }
+            *logged = change.0;
+            outcome
+        })
     }
 }

@@ -65,7 +65,7 @@ impl Offload {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let bucket = self.writable_bucket()?;
-            let audit = ctx.audit(Change::cluster("write catalog"));
+            let audit = ctx.audit(Change::cluster("write catalog")).await;
             let written = ctx.deadline.bound(self.upload_catalog(bucket, Allow::default())).await;
             let key = written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
                 CatalogError::Deferred(_) => RequestError::new(ErrorCode::NotReady, error.to_string()),
@@ -74,7 +74,7 @@ impl Offload {
                 }
                 CatalogError::Cluster(e) => e,
             });
-            let key = audit.finish(key)?;
+            let key = audit.finish(key).await?;
             if self.has_recovery_points().await? {
                 bucket.request_point(ctx.deadline).await?;
             }

@@ -50,17 +50,22 @@ impl Offload {
             let read_failed = |e: FetchError| self.ownership.read_error(&topic, id, &e);
             let mut target = None;
             if upload {
-                let audit =
-                    ctx.audit(Change::topic("offload partition", &topic.name).with("partition", partition));
+                let audit = ctx
+                    .audit(Change::topic("offload partition", &topic.name).with("partition", partition))
+                    .await;
                 let started = ctx
                     .deadline
                     .bound(log.offload_now())
                     .await
                     .map_err(|_| RequestError::deadline_unknown())?;
-                target = Some(audit.finish(started.map_err(|error| match error {
-                    OffloadError::Partition(e) => read_failed(e),
-                    e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
-                }))?);
+                target = Some(
+                    audit
+                        .finish(started.map_err(|error| match error {
+                            OffloadError::Partition(e) => read_failed(e),
+                            e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
+                        }))
+                        .await?,
+                );
             }
             let status = ctx.deadline.bound(log.tier_status()).await?;
             let status = status.map_err(read_failed)?;

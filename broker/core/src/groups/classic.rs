@@ -203,7 +203,7 @@ impl Groups {
                 Some(_) => None,
                 None => self.describe_commit(ctx, &group, &offsets).await?,
             };
-            let (is_logged, audit) = (change.is_some(), ctx.audit_each([change]));
+            let (is_logged, audit) = (change.is_some(), ctx.audit_each([change]).await);
             let request = Commit { group: group.clone(), member: None, number: 0, offsets };
             let commit = move |c: &mut Coordinator, request: Commit, now| match generation {
                 Some(generation) => c.classic_commit(who, generation, request.offsets, now),
@@ -213,10 +213,12 @@ impl Groups {
             if is_logged && matches!(result, Ok(Ok(_))) {
                 ctx.note_commit(group);
             }
-            audit.finish_each(result, |result, _, _| match result {
-                Ok(each) => Outcome::changed_if(each.iter().any(Result::is_ok)),
-                Err(error) => Outcome::Failed(error.code(), error.to_string()),
-            })
+            audit
+                .finish_each(result, |result, _, _| match result {
+                    Ok(each) => Outcome::changed_if(each.iter().any(Result::is_ok)),
+                    Err(error) => Outcome::Failed(error.code(), error.to_string()),
+                })
+                .await
         })
     }
 
@@ -281,21 +283,23 @@ impl Groups {
             self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
             let labels: Vec<_> = partitions.iter().map(|id| self.metadata.partition_label(*id)).collect();
             let change = Change::group("delete offsets", &group);
-            let audit = ctx.audit(change.clone().with_each("partition", &labels));
+            let audit = ctx.audit(change.clone().with_each("partition", &labels)).await;
             let result = coordinator
                 .try_update(ctx.deadline, move |c, now| c.delete_offsets(&group, &partitions, now))
                 .await;
-            audit.finish_each(result, |result, _, logged| match result {
-                Ok(deleted) => {
-                    let deleted = labels
-                        .iter()
-                        .zip(deleted)
-                        .filter_map(|(label, is_deleted)| is_deleted.then_some(label));
-                    *logged = change.clone().with_each("partition", deleted);
-                    Outcome::changed_if(logged.has_details())
-                }
-                Err(error) => Outcome::Failed(error.code(), error.to_string()),
-            })
+            audit
+                .finish_each(result, |result, _, logged| match result {
+                    Ok(deleted) => {
+                        let deleted = labels
+                            .iter()
+                            .zip(deleted)
+                            .filter_map(|(label, is_deleted)| is_deleted.then_some(label));
+                        *logged = change.clone().with_each("partition", deleted);
+                        Outcome::changed_if(logged.has_details())
+                    }
+                    Err(error) => Outcome::Failed(error.code(), error.to_string()),
+                })
+                .await
         })
     }
 

@@ -90,10 +90,10 @@ impl Groups {
                 let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
                 let set = plan.into_iter().filter_map(|(p, c)| Some((p, c?))).collect();
                 let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
-                let audit = ctx.audit(describe(&r.group, &changes, members));
+                let audit = ctx.audit(describe(&r.group, &changes, members)).await;
                 let outcome = self.grow_group(ctx, reset, tidemill_group::Coordinator::reset).await;
-                already =
-                    audit.finish_if(outcome, |done| *done != ResetOutcome::Already)? == ResetOutcome::Already;
+                already = audit.finish_if(outcome, |done| *done != ResetOutcome::Already).await?
+                    == ResetOutcome::Already;
             }
             Ok(ResetResult { changes, executed: r.execute && !already, already })
         })

@@ -9,6 +9,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject, summarize},
     local::BROKER_ISOLATED,
+    logs::{LOG_BEHIND, log_behind},
     rebuild,
     tasks::TASK_FAILING,
 };
@@ -26,6 +27,9 @@ pub(super) const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most problems of one reason, over all brokers.
 const MAX_PER_REASON: usize = 10;
 
+/// Problems and warnings.
+type Reported = Result<(Vec<Problem>, Vec<Problem>), RequestError>;
+
 impl Diagnostics {
     /// What keeps failing in the cluster, or only on this broker if the request was forwarded. Topics that the caller may not
     /// describe are not named.
@@ -36,6 +40,23 @@ impl Diagnostics {
         &'a self,
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
+        Box::pin(async move { Ok(self.ask_members(ctx).await?.0) })
+    }
+
+    /// The [problems](Self::problems), and the warnings: risks that make no request fail.
+    ///
+    /// # Errors
+    /// The request is not authorized.
+    pub fn problems_and_warnings<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Reported> {
+        Box::pin(async move {
+            let (reported, warnings) = tokio::join!(self.ask_members(ctx), self.warnings(ctx));
+            let ((problems, of_members), mut warnings) = (reported?, warnings?);
+            warnings.extend(of_members);
+            Ok((problems, warnings))
+        })
+    }
+
+    fn ask_members<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Reported> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let (mut problems, others, isolated, damaged, stalled) = tokio::join!(
@@ -59,7 +80,7 @@ impl Diagnostics {
                 *count += 1;
                 *count <= MAX_PER_REASON
             });
-            Ok(problems)
+            Ok(problems.into_iter().partition(|problem| problem.reason != LOG_BEHIND))
         })
     }
 
@@ -87,6 +108,7 @@ impl Diagnostics {
             findings.extend(self.stopped_routes().await);
         }
         findings.extend(self.local_findings(ctx));
+        findings.extend(tidemill_runtime::logs::is_behind().then(|| log_behind(Subject::ThisBroker)));
         self.describe(ctx, &findings)
     }
 

@@ -8,6 +8,7 @@ use tidemill_types::{MemberId, MemberRole};
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
+    logs::log_behind,
 };
 use crate::{access::RequestContext, api::Problem};
 
@@ -25,18 +26,23 @@ impl Diagnostics {
         stalled.map(|m| Finding::new(REASON, Subject::Bookie(m.name.clone()), TEXT)).collect()
     }
 
-    /// Only the broker that was asked asks the quorum's members. One that does not respond is left out.
+    /// Also names those whose logs are behind. Only the broker that was asked asks the quorum's members. One that does not respond is left out.
     pub(super) async fn stalled_quorum_members(&self, ctx: &RequestContext) -> Vec<Problem> {
         if ctx.forwarded {
             return Vec::new();
         }
         let statuses = self.metadata.client().status_of_all_within(STATUS_TIMEOUT).await;
         // A member can be known under several addresses.
-        let stalled: BTreeMap<u64, String> = statuses
+        let members: BTreeMap<u64, _> = statuses
             .into_iter()
-            .filter_map(|(address, status)| Some((status.ok().filter(|s| s.disk.is_sick())?.node, address)))
+            .filter_map(|(address, status)| status.ok().map(|status| (status.node, (address, status))))
             .collect();
-        let finding = |address| Finding::new(REASON, Subject::QuorumMember(address), TEXT);
-        self.describe(ctx, &stalled.into_values().map(finding).collect::<Vec<_>>())
+        let mut findings = Vec::new();
+        for (address, status) in members.into_values() {
+            let member = Subject::QuorumMember(address);
+            findings.extend(status.disk.is_sick().then(|| Finding::new(REASON, member.clone(), TEXT)));
+            findings.extend(status.is_log_behind.then(|| log_behind(member)));
+        }
+        self.describe(ctx, &findings)
     }
 }

@@ -9,6 +9,7 @@ mod holds;
 mod known_bucket;
 mod limits;
 mod local;
+mod logs;
 mod mirrors;
 mod rebuild;
 mod routes;

@@ -18,7 +18,7 @@ impl Diagnostics {
     ///
     /// # Errors
     /// The request is not authorized.
-    pub fn warnings<'a>(
+    pub(super) fn warnings<'a>(
         &'a self,
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {

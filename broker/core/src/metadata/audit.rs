@@ -10,7 +10,7 @@ use tidemill_types::{
 use super::Metadata;
 use crate::{
     access::RequestContext,
-    audit::{Audit, Change, Fields, control_outcome, groups, mirrors, outcome_of, topics},
+    audit::{Audit, Change, Fields, Logged, control_outcome, groups, mirrors, outcome_of, topics},
     config::BrokerConfig,
     error::RequestError,
 };
@@ -40,18 +40,23 @@ impl Metadata {
                 tracing::debug!(%error, "the old values in an audit line may be out of date");
             }
             let change = of_command(&self.mirror.table(), command, self.node.config());
-            ctx.audit_each([change])
+            ctx.audit_each([change]).await
         })
     }
 
     /// Logs what `action` is about to change.
-    pub(super) fn audit_control(&self, ctx: &RequestContext, action: &ControlAction) -> ControlAudit {
+    pub(super) fn audit_control(
+        &self,
+        ctx: &RequestContext,
+        action: &ControlAction,
+    ) -> BoxFuture<'static, ControlAudit> {
         let table = self.mirror.table();
         let changes = of_control(&table, action, self.node.config());
         let claim = |spec: &TopicWish| topics::claim_of(&table, table.topic_by_name(&spec.name)?.id);
         let claims = applied_topics(action).into_iter().map(claim).collect();
         drop(table);
-        ControlAudit { audit: ctx.audit_each(changes), claims }
+        let audit = ctx.audit_each(changes);
+        Box::pin(async move { ControlAudit { audit: audit.await, claims } })
     }
 }
 
@@ -61,7 +66,7 @@ impl ControlAudit {
         self,
         result: Result<Result<ControlReply, Rejection>, RequestError>,
         broker: &BrokerConfig,
-    ) -> Result<Result<ControlReply, Rejection>, RequestError> {
+    ) -> Logged<Result<ControlReply, Rejection>> {
         let Self { audit, claims } = self;
         audit.finish_each(result, |decision, index, change| {
             // The quorum knows better than this broker's mirror what a topic was like.

@@ -125,7 +125,7 @@ impl Metadata {
     ) -> Result<Result<Reply, Rejection>, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
         let audit = self.audit_command(ctx, &command).await;
-        audit.finish_command(await_decision(ctx, action, self.client.propose(command)).await)
+        audit.finish_command(await_decision(ctx, action, self.client.propose(command)).await).await
     }
 
     /// Proposes a command; a rejection is an error.
@@ -146,9 +146,9 @@ impl Metadata {
         command: ControlAction,
     ) -> Result<ControlReply, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
-        let audit = self.audit_control(ctx, &command);
+        let audit = self.audit_control(ctx, &command).await;
         let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action: command });
-        let reply = audit.finish(await_decision(ctx, action, sent).await, self.node.config())?;
+        let reply = audit.finish(await_decision(ctx, action, sent).await, self.node.config()).await?;
         reply.map_err(|r| RequestError::rejected(action, &r))
     }
 

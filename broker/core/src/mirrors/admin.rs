@@ -199,10 +199,10 @@ impl Mirrors {
                 let table = self.read_table(&ctx.elevated()).await?;
                 audit::mirrors::of_mirror(name, table.mirrors.get(name).map(AsRef::as_ref), &change)
             };
-            let audit = ctx.audit_each([described]);
+            let audit = ctx.audit_each([described]).await;
             let command = ControlAction::ChangeMirror { name: name.to_owned(), change };
             let reply = self.metadata.control_or_dry_run(ctx, &action, command, dry_run).await;
-            let reply = audit.finish_each(reply, |reply, index, _| control_outcome(reply, index));
+            let reply = audit.finish_each(reply, |reply, index, _| control_outcome(reply, index)).await;
             self.changed.notify_one();
             reply.map_err(|e| match e.code() {
                 ErrorCode::UnknownTopic => unknown_mirror(name),

@@ -99,7 +99,7 @@ impl Mirrors {
                 let change = Change::new("start revert", "mirror", name)
                     .with_some("source", options.source.as_ref())
                     .with_each("topic", topics.iter().map(|topic| &topic.record.name));
-                ctx.audit(change).finish(Ok(()))?;
+                ctx.audit(change).await.finish(Ok(())).await?;
             }
             let (events, receiver) = mpsc::channel(MAX_EVENTS);
             let (job, ctx) =

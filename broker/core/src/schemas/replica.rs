@@ -131,11 +131,13 @@ impl Replica {
                 self.upstream.check_writable(ctx).await?;
             }
             ctx.principal.charge_work(Work::Lookups(1));
-            let audit = ctx.audit_each(changes.into_iter().map(Some));
+            let audit = ctx.audit_each(changes.into_iter().map(Some)).await;
             is_stored(
-                audit.finish_command(
-                    await_decision(ctx, CHANGE, self.metadata.client().control(command)).await,
-                )?,
+                audit
+                    .finish_command(
+                        await_decision(ctx, CHANGE, self.metadata.client().control(command)).await,
+                    )
+                    .await?,
             )
         })
     }

@@ -93,7 +93,7 @@ impl Statistics {
                 .with_some("virtual host", filter.virtual_host.as_ref())
                 .with_some("queue", filter.queue.as_ref());
             // Anybody may ask to close their own connections, so that request is logged only if it closes any.
-            let audit = ctx.audit(change.expected(owner.is_none()));
+            let audit = ctx.audit(change.expected(owner.is_none())).await;
             let (_, mut results) = self.ask_others(ctx.deadline, request).await;
             results.push(Ok(self.close_own(filter, owner.as_deref(), reason)));
             for name in results.iter().flatten().flatten() {
@@ -101,13 +101,15 @@ impl Statistics {
             }
             let names: Vec<_> = results.iter().flatten().flatten().cloned().collect();
             let (is_complete, merged) = (results.iter().all(Result::is_ok), merge(filter, results));
-            audit.finish_each(Ok(()), |(), _, change| {
-                *change = change.clone().with_each("connection", &names);
-                if is_complete || !names.is_empty() {
-                    return Outcome::changed_if(!names.is_empty());
-                }
-                Outcome::Unknown(ErrorCode::OutcomeUnknown, "a broker did not respond".to_owned())
-            })?;
+            audit
+                .finish_each(Ok(()), |(), _, change| {
+                    *change = change.clone().with_each("connection", &names);
+                    if is_complete || !names.is_empty() {
+                        return Outcome::changed_if(!names.is_empty());
+                    }
+                    Outcome::Unknown(ErrorCode::OutcomeUnknown, "a broker did not respond".to_owned())
+                })
+                .await?;
             let closed = merged?.len();
             // The denial is the same whether another user has such a connection or not.
             if closed == 0 && owner.is_some() && filter.user != owner {

@@ -30,9 +30,9 @@ impl Tenants {
             let action = format!("apply tenant {}", tenant.name);
             let (all, new) = (self.current(&ctx.elevated()).await?, tenant.clone().normalised());
             let old = all.iter().map(|status| &status.tenant).find(|old| old.name == new.name);
-            let audit = ctx.audit(audit::users::tenant(&new.name, old, Some(&new)));
+            let audit = ctx.audit(audit::users::tenant(&new.name, old, Some(&new))).await;
             let stored = self.change(ctx, &action, TenantChange::Put(Box::new(tenant))).await;
-            audit.finish_if(stored, |()| old != Some(&new))
+            audit.finish_if(stored, |()| old != Some(&new)).await
         })
     }
 
@@ -49,10 +49,11 @@ impl Tenants {
             authorize(ctx, Permission::Manage, Resource::Cluster)?;
             let all = self.current(ctx).await?;
             let Some(old) = all.iter().find(|status| status.tenant.name == name) else { return Ok(false) };
-            let audit = ctx.audit(audit::users::tenant(name, Some(&old.tenant), None));
+            let audit = ctx.audit(audit::users::tenant(name, Some(&old.tenant), None)).await;
             let action = format!("delete tenant {}", quoted(name));
             audit
                 .finish(self.change(ctx, &action, TenantChange::Delete(name.to_owned())).await)
+                .await
                 .map(|()| true)
         })
     }

@@ -210,9 +210,10 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             let is_allowed = ctx.permits(Permission::Manage, ResourceKind::Transaction, id.as_str());
-            let audit = ctx.audit(Change::new("abort transaction", "transaction", id).expected(is_allowed));
+            let audit =
+                ctx.audit(Change::new("abort transaction", "transaction", id).expected(is_allowed)).await;
             let aborted = self.ask_coordinator(ctx, Permission::Manage, id, Abort(id.clone())).await;
-            audit.finish_if(aborted, |was_open| *was_open)
+            audit.finish_if(aborted, |was_open| *was_open).await
         })
     }
 

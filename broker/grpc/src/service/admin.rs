@@ -67,11 +67,10 @@ impl Admin for AdminService {
         request: Request<v1::DescribeHealthRequest>,
     ) -> Reply<v1::DescribeHealthResponse> {
         call_diagnostic(&self.0, request, |broker, ctx, _| async move {
-            let diagnostics = broker.diagnostics();
-            let (problems, warnings) = tokio::join!(diagnostics.problems(&ctx), diagnostics.warnings(&ctx));
+            let (problems, warnings) = broker.diagnostics().problems_and_warnings(&ctx).await?;
             Ok(v1::DescribeHealthResponse {
-                problems: problems?.into_iter().map(health::to_proto).collect(),
-                warnings: warnings?.into_iter().map(health::to_proto).collect(),
+                problems: problems.into_iter().map(health::to_proto).collect(),
+                warnings: warnings.into_iter().map(health::to_proto).collect(),
             })
         })
         .await

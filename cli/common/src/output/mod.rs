@@ -65,6 +65,10 @@ pub fn error(error: &CliError) {
 }
 
 fn to_stderr(text: &str) {
+    // A server must not wait for standard error.
+    if tidemill_runtime::logs::print(text) {
+        return;
+    }
     // If standard error fails, there is nowhere left to report it.
     drop(STDERR.lock().write(io::stderr, format!("{text}\n").as_bytes(), &INTERRUPTED));
 }

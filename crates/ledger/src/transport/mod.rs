@@ -114,6 +114,8 @@ pub struct DiskSpace {
     pub damaged_segments: u64,
     /// Whether a disk has stalled and has not recovered yet. An older bookie reports `false`.
     pub is_stalled: bool,
+    /// Whether its process cannot write its logs fast enough. An older bookie reports `false`.
+    pub is_log_behind: bool,
 }
 
 /// Why there is no stream. Always an unknown.

@@ -340,6 +340,7 @@ impl Transport for Network {
             spare_headroom_bytes,
             damaged_segments,
             is_stalled: false,
+            is_log_behind: false,
         };
         async move { Some(space) }.boxed()
     }

@@ -122,9 +122,13 @@ async fn a_new_disk_behind_an_old_address_is_a_stranger() -> Result<()> {
     let (cluster, sent) = stopped().await?;
     fs::remove_dir_all(cluster.data().join("bookie-1"))?;
     let mut cluster = again(cluster, &sent).await?;
-    let warnings = cluster.warnings();
-    let says = ["bookie-1 at ", "replaces an earlier bookie", "has no cookie", "mount it"];
-    ensure!(warnings.iter().any(|l| says.iter().all(|s| l.contains(s))), "{warnings:#?}");
+    cluster.await_line(&[
+        " WARN ",
+        "bookie-1 at ",
+        "replaces an earlier bookie",
+        "has no cookie",
+        "mount it",
+    ])?;
     cluster.stop()
 }
 

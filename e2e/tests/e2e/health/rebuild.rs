@@ -63,8 +63,7 @@ fn records_groups_and_queues_continue_with_an_old_backup_and_with_none() -> Resu
     // The queue's definition is lost, but a new one continues its state.
     cluster.ok("queue create jobs")?;
     assert_eq!(cluster.ok("queue receive jobs --wait 60s --ack -o value")?, "last\n");
-    let log = fs::read_to_string(cluster.root().join("up.log"))?;
-    ensure!(["users", "schemas", "exchanges"].iter().all(|gone| log.contains(gone)), "{log}");
+    ["users", "schemas", "exchanges"].into_iter().try_for_each(|gone| cluster.await_line(&[gone]))?;
 
     // A manifest takes over a topic whose settings are unknown, although they differ from its own.
     let manifest = "apiVersion: tidemill.dev/v1alpha1\nkind: Topic\nmetadata: {name: later}\n\

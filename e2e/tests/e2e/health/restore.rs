@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use tidemill_e2e::{Cluster, Options};
 
 use super::{Cli, Members, USUAL, check::LIMIT};
@@ -12,9 +12,8 @@ fn with_bookies(bookies: u8) -> Options {
 }
 
 fn has_warned(cluster: &Cluster, effect: &str) -> Result<()> {
-    let log = fs::read_to_string(cluster.root().join("up.log"))?;
-    ensure!(log.contains("warning: the restored topics need 3 bookies") && log.contains(effect), "{log}");
-    Ok(())
+    cluster.await_line(&["warning: the restored topics need 3 bookies"])?;
+    cluster.await_line(&[effect])
 }
 
 pub(super) fn a_restore_into_too_few_bookies_is_named_until_it_has_enough() -> Result<()> {

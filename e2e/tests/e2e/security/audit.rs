@@ -162,12 +162,15 @@ fn logins_are_logged_and_a_rotated_file_is_reopened() -> Result<()> {
         write!(stream, "GET /subjects HTTP/1.0\r\nauthorization: Basic {credentials}\r\n\r\n")?;
         stream.read_to_end(&mut Vec::new())?;
     }
+    // A login does not wait for its line, but a change waits for all lines up to its own.
+    audited.run("topic create last", "")?;
     let fields = |file: &Path, message: &str, keys: [&str; 2]| -> Result<Vec<String>> {
         let text = |line: &Value| keys.map(|key| line[key].as_str().unwrap_or("-")).join(" ");
         Ok(lines(file, message)?.iter().map(text).collect())
     };
     ensure!(fields(&rotated, "authenticated", ["principal", "listener"])?.contains(&"admin grpc".to_owned()));
-    assert_eq!(fields(&audited.file, "authenticated", ["principal", "listener"])?, ["app schema-registry"]);
+    let logins = fields(&audited.file, "authenticated", ["principal", "listener"])?;
+    assert_eq!(logins, ["app schema-registry", "admin grpc"]);
     let failed = fields(&audited.file, "authentication failed", ["user", "code"])?;
     assert_eq!(failed, ["app UNAUTHENTICATED", "- UNAUTHENTICATED"]);
     Ok(())

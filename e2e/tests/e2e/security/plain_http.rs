@@ -116,11 +116,9 @@ async fn plain_requests_follow_the_rules_of_grpc() -> Result<()> {
     assert_response(&refused, 429, "QUOTA_EXCEEDED");
     assert_response(&refused, 429, "retry-after: ");
 
-    let logs = std::fs::read_to_string(secure.cluster.root().join("up.log"))?;
-    let has_line = |words: &[&str]| logs.lines().any(|line| words.iter().all(|word| line.contains(word)));
-    assert!(has_line(&["audit", "allowed", "admin", "Admin/CreateTopic"]), "{logs}");
-    assert!(has_line(&["audit", "denied", "reader", "Messages/Publish"]), "{logs}");
-    assert!(has_line(&["audit", "denied", "writer", "Messages/Consume"]), "{logs}");
-    assert!(has_line(&["audit", "authentication failed", "not valid"]), "{logs}");
+    secure.cluster.await_line(&["audit", "allowed", "admin", "Admin/CreateTopic"])?;
+    secure.cluster.await_line(&["audit", "denied", "reader", "Messages/Publish"])?;
+    secure.cluster.await_line(&["audit", "denied", "writer", "Messages/Consume"])?;
+    secure.cluster.await_line(&["audit", "authentication failed", "not valid"])?;
     Ok(())
 }

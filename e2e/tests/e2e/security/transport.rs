@@ -92,11 +92,10 @@ async fn clients_need_tls_and_credentials() -> Result<()> {
     let ended = idle.read_to_end(&mut Vec::new());
     assert!(!ended.is_err_and(|e| e.kind() == std::io::ErrorKind::WouldBlock));
 
+    secure.cluster.await_line(&["audit", "allowed", "admin", "Users/ApplyUser", "user:plain"])?;
+    secure.cluster.await_line(&["audit", "denied", "plain", "Users/ListUsers"])?;
+    secure.cluster.await_line(&["audit", "authentication failed", "not valid"])?;
     let logs = std::fs::read_to_string(secure.cluster.root().join("up.log"))?;
-    let has_line = |words: &[&str]| logs.lines().any(|line| words.iter().all(|word| line.contains(word)));
-    assert!(has_line(&["audit", "allowed", "admin", "Users/ApplyUser", "user:plain"]), "{logs}");
-    assert!(has_line(&["audit", "denied", "plain", "Users/ListUsers"]), "{logs}");
-    assert!(has_line(&["audit", "authentication failed", "not valid"]), "{logs}");
     assert!(!logs.contains(&token) && !logs.contains(&secure.admin) && !logs.contains("tm_wrong"));
     Ok(())
 }

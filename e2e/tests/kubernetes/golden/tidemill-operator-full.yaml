@@ -957,6 +957,17 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: TidemillLogIsBehind
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+          summary: The process at {{ $labels.instance }} cannot write its log or its audit
+            file, or has dropped lines.
+        expr: max by (namespace, tidemill_dev_cluster, instance) ( tidemill_log_delay_seconds
+          > 60 or tidemill_audit_file_delay_seconds > 60 or increase(tidemill_log_dropped_lines_total[15m])
+          > 0 or increase(tidemill_audit_file_dropped_lines_total[15m]) > 0)
+        for: 1m
+        labels:
+          severity: warning
       - alert: TidemillGroupLagHigh
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh

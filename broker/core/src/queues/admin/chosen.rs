@@ -57,10 +57,10 @@ impl QueueAdmin {
             let destination = self.redrive_destination(ctx, name, destination).await?;
             let change =
                 Change::group("redrive messages", name).with_some("destination", destination.as_ref());
-            let audit = ctx.audit(change.with_each("position", &positions));
+            let audit = ctx.audit(change.with_each("position", &positions)).await;
             let results =
                 self.calls.call_queue(ctx, queue.name(), RedriveChosen { positions, destination }).await;
-            audit.finish_with(results, |results, change| with_count(change, results))
+            audit.finish_with(results, |results, change| with_count(change, results)).await
         })
     }
 
@@ -79,9 +79,10 @@ impl QueueAdmin {
         Box::pin(async move {
             let (queue, positions) = self.admit_chosen(ctx, name, positions).await?;
             queue.check_owner(ctx)?;
-            let audit = ctx.audit(Change::group("delete messages", name).with_each("position", &positions));
+            let audit =
+                ctx.audit(Change::group("delete messages", name).with_each("position", &positions)).await;
             let results = self.calls.call_queue(ctx, queue.name(), DeleteChosen(positions)).await;
-            audit.finish_with(results, |results, change| with_count(change, results))
+            audit.finish_with(results, |results, change| with_count(change, results)).await
         })
     }
 

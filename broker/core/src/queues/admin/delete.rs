@@ -128,9 +128,10 @@ impl QueueAdmin {
         queue: &Definition,
         conditions: DeleteConditions,
     ) -> Result<u64, RequestError> {
-        let audit = ctx.audit(Change::group("delete temporary queue", queue.name()));
+        let change = Change::group("delete temporary queue", queue.name());
+        let audit = ctx.audit_temporary(self.node.temporary_lines(), [change]);
         let delete = DeleteTemporary { id: queue.options.id, conditions };
-        audit.finish(self.calls.call_queue(ctx, queue.name(), delete).await)
+        audit.finish(self.calls.call_queue(ctx, queue.name(), delete).await).await
     }
 
     async fn delete_defined(&self, ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {

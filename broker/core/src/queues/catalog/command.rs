@@ -94,11 +94,12 @@ impl Catalog {
             if ctx.deadline.passed() {
                 return Err(RequestError::deadline_not_written());
             }
-            let audit = ctx.audit_each(self.describe(&change).into_iter().map(Some));
-            let decided =
-                audit.finish_each(self.changes.propose(ctx, action, change).await, |decision, _, _| {
+            let audit = ctx.audit_each(self.describe(&change).into_iter().map(Some)).await;
+            let decided = audit
+                .finish_each(self.changes.propose(ctx, action, change).await, |decision, _, _| {
                     outcome_of(decision, |(_, result)| outcome_of(result, |()| Outcome::Changed))
-                })?;
+                })
+                .await?;
             let (revision, result) =
                 decided.map_err(|rejection| RequestError::rejected(action, &rejection))?;
             if result.is_err() {

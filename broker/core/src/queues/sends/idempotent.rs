@@ -23,6 +23,45 @@ use crate::{
 };
 
 impl Sends {
+    /// Whether [`Self::publish_once`] can write to `topic`, as far as this broker knows.
+    ///
+    /// # Errors
+    /// The caller may not write to the topic, or it does not exist.
+    pub fn topic_deduplicates<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+            user_topic_name("topic", topic)?;
+            let topic = self.messages.topic_with(ctx, topic, None).await?;
+            Ok(self.catalog.longest_window(&topic).is_some())
+        })
+    }
+
+    /// Whether the messages of a send to `queue` may have deduplication IDs, as far as this broker knows.
+    ///
+    /// # Errors
+    /// The caller may not send to the queue, or it does not exist.
+    pub fn queue_deduplicates<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Write, queue)?;
+            let queue = self.catalog.find_queue(ctx, queue).await?;
+            let topic = self.catalog.append_topic(&queue)?;
+            Ok(self.dedup_window((&queue, &topic), 0).is_ok())
+        })
+    }
+
+    /// Counts a write that succeeded although nothing could recognise its retry by the client's key.
+    pub fn count_ignored_key(&self) {
+        self.node.metrics().ignored_idempotency_keys.inc();
+    }
+
     /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` and records within
     /// the topic's deduplication window writes nothing twice, and returns the original offsets. With `partition`, all records
     /// go there.

@@ -92,9 +92,10 @@ impl ShareGroups {
             let with_start = |change: Change, (id, start): &(PartitionId, Offset)| {
                 change.with("start", format_args!("{}@{start}", self.metadata.partition_label(*id)))
             };
-            let audit = ctx.audit(starts.iter().fold(Change::group("reset offsets", group), with_start));
+            let audit =
+                ctx.audit(starts.iter().fold(Change::group("reset offsets", group), with_start)).await;
             let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
-            audit.finish(self.calls.call_queue(ctx, group, ResetShare(starts)).await)
+            audit.finish(self.calls.call_queue(ctx, group, ResetShare(starts)).await).await
         })
     }
 

@@ -180,6 +180,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
         spare_headroom_bytes: info.spare_headroom_bytes,
         damaged_segments: info.damaged_segments,
         is_stalled: info.is_stalled,
+        is_log_behind: info.is_log_behind,
     })
 }
 
