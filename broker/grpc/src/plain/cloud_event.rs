@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
 use percent_encoding::percent_decode;
-use tidemill_broker_core::{RequestError, quoted};
 use tidemill_proto::v1;
 
 use super::field::unquote;
@@ -12,14 +11,11 @@ use super::field::unquote;
 const MEDIA_TYPE: &[u8] = b"application/cloudevents";
 
 /// Adds the attributes of the request's event, if it has one, to a record's headers. Those that the record has already stay.
-pub(super) fn add_attributes(request: &HeaderMap, record: &mut Vec<v1::Header>) -> Result<(), RequestError> {
+pub(super) fn add_attributes(request: &HeaderMap, record: &mut Vec<v1::Header>) {
     let mut added = Vec::new();
     for (name, value) in request {
         if let Some(attribute) = name.as_str().strip_prefix("ce-") {
-            added.push(v1::Header {
-                key: format!("ce_{attribute}"),
-                value: Some(decode(name.as_str(), value)?),
-            });
+            added.push(v1::Header { key: format!("ce_{attribute}"), value: Some(decode(value)) });
         }
     }
     if let Some(media_type) = request.get(CONTENT_TYPE).map(HeaderValue::as_bytes) {
@@ -36,19 +32,12 @@ pub(super) fn add_attributes(request: &HeaderMap, record: &mut Vec<v1::Header>) 
     // A retry may list them in another order, and must still have the same record.
     added.sort_by(|a, b| a.key.cmp(&b.key));
     record.extend(added);
-    Ok(())
 }
 
 /// Several SDKs encode nothing, so a percent sign that starts no escape, and quotes within a value, are kept.
-fn decode(name: &str, value: &HeaderValue) -> Result<Bytes, RequestError> {
+/// So is a whole value that does not decode to UTF-8.
+fn decode(value: &HeaderValue) -> Bytes {
     let given = value.as_bytes().trim_ascii();
     let decoded: Vec<u8> = percent_decode(unquote(given).as_deref().unwrap_or(given)).collect();
-    if str::from_utf8(&decoded).is_err() {
-        return Err(RequestError::invalid(
-            name,
-            quoted(&String::from_utf8_lossy(given)),
-            "percent-encoded UTF-8",
-        ));
-    }
-    Ok(decoded.into())
+    if str::from_utf8(&decoded).is_ok() { decoded.into() } else { Bytes::copy_from_slice(given) }
 }

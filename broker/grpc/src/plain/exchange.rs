@@ -24,7 +24,8 @@ use super::{
     api::{Api, Method},
     body::{self, MAX_BODY_BYTES, convert},
     call::{Call, Form},
-    error, events, idempotency,
+    error, events,
+    idempotency::{self, Effect},
     position::Position,
     record,
     responses::{PREFIX, Responses},
@@ -63,12 +64,15 @@ impl Plain {
         let (message_sender, message) = oneshot::channel();
         let mut request = grpc_request(call, head, message);
         request.extensions_mut().insert(OnAdmission(on_admission));
-        let mut position = Position::default();
+        let (mut position, mut effect) = (Position::default(), Effect::AsExpected);
         let translating = async {
             if let Some(Admission { ctx, meter }) = admission.recv().await {
                 let announced = body.size_hint().lower().min(MAX_BODY_BYTES as u64);
                 let message = match self.translate(call, &ctx, head, body, &mut position).await {
-                    Ok(message) => Ok(framed(&message)),
+                    Ok(translated) => {
+                        effect = translated.1;
+                        Ok(framed(&translated.0))
+                    }
                     Err(error) => Err(charge_refused(meter, announced).await.err().unwrap_or(error)),
                 };
                 // The receiver is gone if the request has failed already.
@@ -82,10 +86,17 @@ impl Plain {
             never = translating => match never {},
         };
         let responses = Responses::new(response)?;
-        match call.unary {
-            Some(method) => self.print(method, responses.single().await?).await.map_err(application_status),
-            None => Ok(events::response(&call.name, position, responses, self.session.memory().clone())),
+        let Some(method) = call.unary else {
+            return Ok(events::response(&call.name, position, responses, self.session.memory().clone()));
+        };
+        let mut response = self.print(method, responses.single().await?).await.map_err(application_status)?;
+        if effect == Effect::Ignored {
+            response.headers_mut().extend([idempotency::IGNORED.clone()]);
+            if let Ok(broker) = self.slot.get() {
+                broker.queues().sends().count_ignored_key();
+            }
         }
+        Ok(response)
     }
 
     /// Encodes the gRPC request. A stream also gets the `position` that it starts at.
@@ -96,19 +107,20 @@ impl Plain {
         head: &Parts,
         body: &mut Body,
         position: &mut Position,
-    ) -> Result<Vec<u8>, RequestError> {
+    ) -> Result<(Vec<u8>, Effect), RequestError> {
         let memory = self.session.memory();
-        match call.form {
-            Form::Json(method) => {
-                idempotency::apply(&head.headers, method, body::encode_json(memory, method, body).await?)
-            }
-            Form::Publish => record::publish(memory, &call.name, head, body).await,
-            Form::Send => record::send(memory, &call.name, head, body).await,
+        let mut request = match call.form {
+            Form::Json(method) => body::encode_json(memory, method, body).await?,
+            Form::Publish => record::publish(memory, &call.name, head, body).await?,
+            Form::Send => record::send(memory, &call.name, head, body).await?,
             Form::Events => {
                 *position = Position::start(self.slot.get()?, ctx, &call.name, head).await?;
-                Ok(position.request(&call.name).encode_to_vec())
+                position.request(&call.name).encode_to_vec()
             }
-        }
+        };
+        let effect =
+            idempotency::apply(self.slot.get()?, ctx, (call.path, &head.headers), &mut request).await?;
+        Ok((request, effect))
     }
 
     async fn print(&self, method: &'static Method, message: Bytes) -> Result<Response<Body>, RequestError> {

@@ -78,13 +78,7 @@ impl Plain {
             Err(status) if call.is_stream() && events::should_reconnect(&head.headers, &status) => {
                 events::failed(&status)
             }
-            Err(status) => {
-                let mut response = error::response(&status);
-                if let Some(code) = idempotency::refusal_status(&call, &head.headers, &status) {
-                    *response.status_mut() = code;
-                }
-                response
-            }
+            Err(status) => error::response(&status),
         }
     }
 

@@ -6,7 +6,7 @@ use prost::Message;
 use tidemill_broker_core::{RequestError, listener::SessionMemory};
 use tidemill_proto::v1;
 
-use super::{body::read, cloud_event, idempotency::IdempotencyKey, query::Query};
+use super::{body::read, cloud_event, query::Query};
 
 /// Encodes the request for `Messages.Publish`.
 pub(super) async fn publish(
@@ -24,16 +24,13 @@ pub(super) async fn publish(
         timestamp_ms: query.number("timestamp_ms")?.unwrap_or_default(),
         ..v1::Record::default()
     };
-    let mut request = v1::PublishRequest {
+    let request = v1::PublishRequest {
         topic: topic.to_owned(),
         records: vec![record],
         partition: query.number("partition")?,
         idempotency_key: query.text("idempotency_key")?.unwrap_or_default(),
         ..v1::PublishRequest::default()
     };
-    if let Some(key) = IdempotencyKey::of(&head.headers)? {
-        key.apply_to_publish(&mut request);
-    }
     Ok(request.encode_to_vec())
 }
 
@@ -55,15 +52,12 @@ pub(super) async fn send(
         priority: query.number("priority")?.unwrap_or_default(),
         dedup_id: query.text("dedup_id")?.unwrap_or_default(),
     };
-    let mut request = v1::SendRequest { queue: queue.to_owned(), messages: vec![message], publisher: None };
-    if let Some(key) = IdempotencyKey::of(&head.headers)? {
-        key.apply_to_send(&mut request);
-    }
+    let request = v1::SendRequest { queue: queue.to_owned(), messages: vec![message], publisher: None };
     Ok(request.encode_to_vec())
 }
 
 fn headers(query: &Query, head: &Parts) -> Result<Vec<v1::Header>, RequestError> {
     let mut headers = query.headers()?;
-    cloud_event::add_attributes(&head.headers, &mut headers)?;
+    cloud_event::add_attributes(&head.headers, &mut headers);
     Ok(headers)
 }

@@ -5,6 +5,8 @@ use super::*;
 const TO_TOPIC: &str = "POST /v1/topics/t/records";
 const TO_QUEUE: &str = "POST /v1/queues/q/messages";
 const SEND: &str = "POST /tidemill.v1.Queues/Send";
+const KEY: &str = "idempotency-key";
+const IGNORED: &str = "tidemill-idempotency-key";
 
 /// The headers of each record in the first partition, as `name=value` with spaces in between.
 async fn stored_headers(broker: &Broker, topic: &str) -> Vec<String> {
@@ -37,13 +39,13 @@ async fn a_cloud_event_keeps_its_attributes_as_the_headers_of_the_kafka_binding(
             .await
             .ok();
         client.send(line, &[JSON, ("x-ce-id", "1")], "{}").await.ok();
-        let overlong = client.send(line, &[("ce-id", "%C0%A0")], "").await;
-        overlong.assert_error(400, "INVALID_ARGUMENT", "ce-id");
+        client.send(line, &[("ce-id", "%C0%A0")], "").await.ok();
         let expected = [
             "ce_id=e \"1\" ce_json={\"a\":1} ce_subject=€+100%,%41 ce_type=order.paid content-type=application/json",
             "content-type=Application/CloudEvents+json; charset=utf-8",
             "ce_id=own ce_source=/",
             "",
+            "ce_id=%C0%A0",
         ];
         assert_eq!(stored_headers(&broker, topic).await, expected);
     }
@@ -67,47 +69,67 @@ async fn a_request_with_an_idempotency_key_is_stored_once() {
         {
             let reply =
                 client.send(short, &[("idempotency-key", key), ("ce-traceparent", trace)], body).await;
+            assert!(!reply.headers.contains_key(IGNORED));
             assert_eq!(reply.ok()["results"][0]["offset"], offset, "{short} {key} {body}");
         }
         for _ in 0..2 {
             client.send(method, &[JSON, ("idempotency-key", "k")], request.to_string()).await.ok();
         }
+        let long = "k".repeat(129);
+        for headers in [&[(KEY, long.as_str())][..], &[(KEY, "k"), (KEY, "l")]].repeat(2) {
+            client.send(short, headers, "z").await.ok();
+        }
+        let empty = client.send(short, &[(KEY, "\"\"")], "e").await;
+        assert_eq!(empty.headers[IGNORED], "ignored");
         let values: Vec<String> =
             broker.read_all(topic, 0).await.into_iter().map(|(_, value)| value).collect();
-        assert_eq!(values, ["a", "b", "a", "j", "j"]);
+        assert_eq!(values, ["a", "b", "a", "j", "j", "z", "z", "e"]);
     }
     stop(cluster, broker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idempotency_key_that_cannot_work_is_refused() {
+async fn an_idempotency_key_that_cannot_work_is_ignored_and_the_response_says_so() {
     let (cluster, broker) = start().await;
     let client = Client(&broker, Version::HTTP_2);
     client.create("t", 1).await;
+    broker.create("once", 1, &[("dedup.window.ms", "3600000")]).await;
     client.call("Queues/CreateQueue", json!({ "name": "q" })).await;
-    let key = ("idempotency-key", "k");
-    client.send(TO_TOPIC, &[key], "v").await.assert_error(400, "UNSUPPORTED", "dedup.window.ms");
-    client.send(TO_QUEUE, &[key], "v").await.assert_error(400, "INVALID_ARGUMENT", "queue.dedup.window.ms");
-    let in_query = client.send(&format!("{TO_TOPIC}?idempotency_key=k"), &[], "v").await;
-    in_query.assert_error(400, "UNSUPPORTED", "dedup.window.ms");
-    let mut request = json!({ "topic": "t", "records": [{}] });
-    let reply = client.send(PUBLISH, &[JSON, key], request.to_string()).await;
-    reply.assert_error(400, "UNSUPPORTED", "dedup.window.ms");
-    request["idempotencyKey"] = json!("k");
-    client.send(PUBLISH, &[JSON], request.to_string()).await.assert_error(
-        501,
-        "UNSUPPORTED",
-        "dedup.window.ms",
-    );
-    let routed = client.send("POST /tidemill.v1.Exchanges/Publish", &[JSON, key], "{}").await;
-    routed.assert_error(400, "INVALID_ARGUMENT", "an exchange cannot recognise");
+    client.call("Exchanges/CreateExchange", json!({ "name": "all", "config": { "kind": "fanout" } })).await;
+    client
+        .call(
+            "Exchanges/Bind",
+            json!({ "binding": { "source": "all", "destination": { "kind": "queue", "name": "q" } } }),
+        )
+        .await;
+    let records = json!([{ "value": base64("v") }]);
+    let messages = json!([{ "body": base64("v") }]);
+    let routed = json!({ "exchange": "all", "messages": [{ "routingKey": "q", "body": base64("v") }] });
+    let requests = [
+        (TO_TOPIC, "v".to_owned()),
+        (TO_QUEUE, "v".to_owned()),
+        (PUBLISH, json!({ "topic": "t", "records": records }).to_string()),
+        (PUBLISH, json!({ "topic": "once", "records": records, "atomic": true }).to_string()),
+        (SEND, json!({ "queue": "q", "messages": messages }).to_string()),
+        ("POST /tidemill.v1.Exchanges/Publish", routed.to_string()),
+    ];
+    for (line, body) in requests.iter().chain(&requests) {
+        let reply = client.send(line, &[JSON, (KEY, "k")], body.clone()).await;
+        assert_eq!(
+            reply.headers.get(IGNORED).map(|value| value.to_str().unwrap()),
+            Some("ignored"),
+            "{line} {}",
+            reply.json
+        );
+        reply.ok();
+    }
+    for (topic, count) in [("t", 4), ("q", 6), ("once", 2)] {
+        assert_eq!(broker.read_all(topic, 0).await.len(), count, "{topic}");
+    }
+    assert!(broker.metric("tidemill_broker_ignored_idempotency_keys_total").total_cmp(&12.0).is_eq());
 
-    let long = "k".repeat(129);
-    for headers in [&[(key.0, "\"\"")][..], &[(key.0, long.as_str())], &[key, key]] {
-        client.send(TO_TOPIC, headers, "v").await.assert_error(400, "INVALID_ARGUMENT", "Idempotency-Key");
-    }
-    for topic in ["t", "q"] {
-        assert_eq!(broker.read_all(topic, 0).await, []);
-    }
+    // A key in the request itself is a demand.
+    let in_query = client.send(&format!("{TO_TOPIC}?idempotency_key=k"), &[], "v").await;
+    in_query.assert_error(501, "UNSUPPORTED", "dedup.window.ms");
     stop(cluster, broker).await;
 }
