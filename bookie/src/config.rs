@@ -29,6 +29,9 @@ pub struct BookieConfig {
     pub meta: Vec<String>,
     /// Size of a segment file, in bytes. Default: 256 MiB.
     pub segment_bytes: u64,
+    /// Size of a disk's first segment, in bytes. It is rounded up to 1 MiB. Later segments and the reserve then grow with the disk's
+    /// use. Default: 0, which gives both their full sizes from the start.
+    pub first_segment_bytes: u64,
     /// Most data written with one disk sync, in bytes. A larger entry is synced alone. Default: 4 MiB.
     pub group_bytes: usize,
     /// Largest entry including its header, in bytes. Default: 8 MiB.
@@ -92,6 +95,7 @@ impl Default for BookieConfig {
             node: String::new(),
             meta: vec![format!("127.0.0.1:{}", defaults::PORT_GRPC)],
             segment_bytes: defaults::SEGMENT_BYTES,
+            first_segment_bytes: 0,
             group_bytes: defaults::GROUP_BYTES,
             max_entry_bytes: defaults::MAX_ENTRY_BYTES,
             add_queue_bytes: defaults::ADD_QUEUE_BYTES,

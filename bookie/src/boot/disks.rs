@@ -37,6 +37,7 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
     let sealed = core.sealed.clone();
     Ok(EngineConfig {
         segment_bytes: config.segment_bytes,
+        first_segment_bytes: (config.first_segment_bytes > 0).then_some(config.first_segment_bytes),
         group_bytes: config.fitting_group_bytes(),
         max_entry_bytes: config.max_entry_bytes,
         queue_bytes: config.add_queue_bytes,

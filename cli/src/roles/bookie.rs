@@ -25,6 +25,10 @@ impl Role for Bookie {
         ("node", "Machine that it runs on, used to spread replicas [default: $NODE_NAME]"),
         ("meta", "Addresses of the metadata quorum's members, comma-separated"),
         ("segment-bytes", "Maximum size of a segment file"),
+        (
+            "first-segment-bytes",
+            "Size of the first segment, after which segments and the reserve grow with use; 0 starts at full size",
+        ),
         ("group-bytes", "Maximum size of a group commit"),
         ("max-entry-bytes", "Maximum size of an entry, including its header"),
         ("add-queue-bytes", "Maximum queued writes per disk"),

@@ -37,6 +37,8 @@ pub(crate) struct Plan {
 const COPIES: u8 = 3;
 /// Memory budget of a broker of `up`, bytes: a quarter of that of a broker with a machine of its own.
 const BROKER_MEMORY: u64 = 256 << 20;
+/// With its reserve, a new bookie then takes 28 MiB instead of 280.
+const FIRST_SEGMENT_BYTES: u64 = 16 << 20;
 
 impl Plan {
     /// Chooses names, ports and configuration.
@@ -49,10 +51,16 @@ impl Plan {
         })?;
         let meta_list = metas.iter().map(|m| m.listen.to_string()).collect::<Vec<_>>().join(",");
         let bookies = members(args.bookies, "bookie", layout, |layout, name| {
-            vec![
+            let mut keys = vec![
                 ("data-dirs".to_owned(), layout.member_dir(name).display().to_string()),
                 ("meta".to_owned(), meta_list.clone()),
-            ]
+            ];
+            // Sizes that the user has chosen hold from the start.
+            let is_size = |s: &Setting| ["segment-bytes", "disk-reserve-bytes"].contains(&s.key.as_str());
+            if !args.settings().iter().any(is_size) {
+                keys.push(("first-segment-bytes".to_owned(), FIRST_SEGMENT_BYTES.to_string()));
+            }
+            keys
         })?;
         let mirror_source = args.mirror.broker_key(&args.settings())?;
         let mut brokers = members(args.brokers, "broker", layout, |layout, _| {

@@ -56,6 +56,8 @@ pub struct EngineConfig {
     pub lanes: Vec<PathBuf>,
     /// Preallocated size of a segment, bytes; large ones are made somewhat shorter, each by another amount.
     pub segment_bytes: u64,
+    /// With a size, a lane starts with segments of that size and a smaller reserve, and both grow with its use.
+    pub first_segment_bytes: Option<u64>,
     /// A commit group closes at this many bytes (one larger entry alone).
     pub group_bytes: usize,
     /// An idle lane writes its closing group after this time (R19).
@@ -103,6 +105,7 @@ impl EngineConfig {
         Self {
             lanes,
             segment_bytes: 256 << 20,
+            first_segment_bytes: None,
             group_bytes: defaults::GROUP_BYTES,
             closing_delay: Duration::from_millis(50),
             max_entry_bytes: 8 << 20,

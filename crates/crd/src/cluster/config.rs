@@ -47,6 +47,7 @@ pub(crate) const KEYS: &[(&str, Allowed)] = &[
     ("meta.balance-min-bytes", Range(0, MAX)),
     ("meta.purge-wait-ms", Range(1, 7 * DAY)),
     ("bookie.segment-bytes", Range(2 * KIB, MAX)),
+    ("bookie.first-segment-bytes", Range(0, MAX)),
     ("bookie.group-bytes", Range(1, MAX)),
     ("bookie.max-entry-bytes", Range(KIB, 64 * MIB)),
     ("bookie.add-queue-bytes", Range(KIB, MAX)),

@@ -77,6 +77,8 @@ pub(crate) struct Core {
     pub(super) recent: RecentEntries,
     /// Bytes of the reserve, 0 = there is none.
     pub(crate) reserve: u64,
+    /// The most bytes that it has had since the start.
+    pub(super) largest_reserve: u64,
     pub(crate) stopped: bool,
 }
 
@@ -96,6 +98,7 @@ impl Core {
             space_at: Duration::ZERO,
             recent: RecentEntries::default(),
             reserve: 0,
+            largest_reserve: 0,
             stopped: false,
         }
     }

@@ -7,6 +7,7 @@ pub(crate) mod control;
 mod core;
 mod early_roll;
 mod group;
+mod growth;
 pub(crate) mod headroom;
 mod next_segment;
 pub(crate) mod queue;

@@ -125,7 +125,7 @@ impl Core {
             return Ok(());
         }
         let header = self.new_header(shared, first_group);
-        let size = early_size.unwrap_or_else(|| staggered(shared.config.segment_bytes, header.uuid));
+        let size = early_size.unwrap_or_else(|| staggered(self.segment_bytes(shared), header.uuid));
         let spare = self.spares.take(size);
         let spare_path = spare.as_ref().map(|spare| spare.path.clone());
         let disk = Arc::clone(&shared.disk);

@@ -49,7 +49,7 @@ impl Core {
     }
 
     fn set_reserve(&mut self, bytes: u64) {
-        self.reserve = bytes;
+        (self.reserve, self.largest_reserve) = (bytes, self.largest_reserve.max(bytes));
         self.lane.reserve_bytes.store(bytes, Ordering::Relaxed);
     }
 
@@ -68,7 +68,7 @@ impl Core {
                 self.set_reserve(len);
             }
         }
-        let want = shared.config.reserve_bytes.min(shared.config.segment_bytes);
+        let want = self.wanted_reserve(shared);
         if self.reserve >= want {
             return;
         }
@@ -157,7 +157,7 @@ impl Core {
     /// Bytes that recovery adds can get without a new ordinary segment. They leave a quarter of the reserve. A group goes into one
     /// segment, so the rest of the active one is lost if the group needs the reserve.
     pub(super) fn recovery_room(&self, shared: &Shared) -> u64 {
-        let kept = shared.config.reserve_bytes.min(shared.config.segment_bytes) / 4;
+        let kept = self.whole_reserve(shared) / 4;
         let (open, all) = (self.open_bytes(), self.urgent_room());
         open.min(all.saturating_sub(kept)).max((all - open).saturating_sub(kept))
     }

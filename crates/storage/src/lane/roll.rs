@@ -184,7 +184,7 @@ impl Core {
     fn create_segment(&mut self, shared: &Shared, need: Need) -> Result<(NewSegment, Need), RollError> {
         let header = self.new_header(shared, self.next_group);
         let path = self.lane.dir.join(segment_name(header.number));
-        let size = staggered(shared.config.segment_bytes, header.uuid);
+        let size = staggered(self.segment_bytes(shared), header.uuid);
         let (file, size, open_to) = self
             .segment_file(shared, &path, size, need)
             .map_err(|e| self.stall(shared, "new segment", &e))?;

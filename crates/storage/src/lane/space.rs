@@ -100,7 +100,7 @@ impl Core {
     fn shut(&self, shared: &Shared, used: f64, no_room: bool) -> SpaceState {
         let last = (used >= shared.config.space.recovery_until || no_room)
             && !self.room_for_segment(shared, Need::Urgent);
-        let kept = shared.config.reserve_bytes.min(shared.config.segment_bytes) / 2;
+        let kept = self.whole_reserve(shared) / 2;
         if last && self.urgent_room() < kept { SpaceState::Full } else { SpaceState::ReadOnly }
     }
 

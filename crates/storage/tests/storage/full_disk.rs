@@ -304,3 +304,61 @@ fn an_orderly_end_leaves_nothing_to_scan() {
     bench.disk.crash(CrashPlan::LoseAll);
     assert_eq!(bench.boot().1.scanned_segments, 1);
 }
+
+fn growing(seed: u64) -> Bench {
+    let mut bench = bench(seed);
+    (bench.config.segment_bytes, bench.config.reserve_bytes) = (8 << 20, 2 << 20);
+    (bench.config.first_segment_bytes, bench.config.max_entry_bytes) = (Some(1 << 20), 128 << 10);
+    bench.disk.set_total(100 << 20);
+    bench
+}
+
+fn used(bench: &Bench) -> u64 {
+    let space = bench.disk.space(&bench.config.lanes[0]).unwrap();
+    space.total - space.free
+}
+
+#[test]
+fn a_lane_that_starts_small_takes_space_in_proportion_to_its_use_and_reaches_its_full_sizes() {
+    let bench = growing(50);
+    let (engine, _) = bench.boot();
+    for e in 0..80 {
+        let stored = e as u64 * 100_000;
+        assert!(used(&bench) <= (2 << 20) + 8 * stored, "{e}: {}", used(&bench));
+        bench.clock.advance(Duration::from_secs(1));
+        assert_eq!(add(&engine, entry_of(1, e, 100_000, 0), AddKind::Normal), Some(AddOutcome::Ok));
+    }
+    engine.shutdown();
+    drop(engine);
+    let before = used(&bench);
+    let (engine, _) = bench.boot();
+    assert_eq!(engine.info().lanes[0].reserve_bytes, 2 << 20);
+    assert!(used(&bench) >= before + (8 << 20), "a restart continues with a full segment");
+}
+
+#[test]
+fn a_lane_that_starts_small_recovers_from_a_full_disk_at_every_size() {
+    for entries in [1, 9, 12, 30, 70] {
+        let bench = growing(60);
+        let (engine, _) = bench.boot();
+        for e in 0..entries {
+            bench.clock.advance(Duration::from_secs(1));
+            assert_eq!(add(&engine, entry_of(1, e, 100_000, 0), AddKind::Normal), Some(AddOutcome::Ok));
+        }
+        drop(engine);
+        bench.disk.crash(CrashPlan::LoseAll);
+        take_all_space(&bench);
+        let (engine, report) = bench.boot();
+        assert!(!report.found_loss(), "{entries}: {:?}", report.losses);
+        assert!(matches!(fence(&engine, 1), Some(FenceOutcome::Fenced { .. })), "{entries}");
+        let recovered = add(&engine, entry_of(1, entries, 100_000, 0), AddKind::Recovery);
+        assert_eq!(recovered, Some(AddOutcome::Ok), "{entries}");
+        assert_eq!(collect(&engine, 1), Some(WriteOutcome::Ok), "{entries}");
+        while engine.maintain(&|_| {}).unwrap() {}
+        bench.disk.set_total(100 << 20);
+        bench.clock.advance(Duration::from_secs(2));
+        engine.step();
+        assert_eq!(state(&engine), SpaceState::ReadWrite, "{entries}");
+        assert!(fill_one(&engine, 3000, 20), "{entries}");
+    }
+}

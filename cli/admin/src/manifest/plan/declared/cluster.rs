@@ -331,7 +331,8 @@ pub(super) static ROWS: &[Row] = &[
     ),
     (
         "spec.config.bookie",
-        "segment-bytes group-bytes max-entry-bytes add-queue-bytes connection-add-bytes read-in-flight-bytes \
+        "segment-bytes first-segment-bytes group-bytes max-entry-bytes \
+         add-queue-bytes connection-add-bytes read-in-flight-bytes \
          control-queue index-cache-bytes first-touch-reads disk-read-only-percent disk-read-write-percent \
          disk-reserve-bytes disk-recovery-stop-percent recent-bytes scrub-interval-ms scrub-bytes-per-second \
          rewrite-live-percent rewrite-bytes-per-second sort-segments pack-entries reuse-segments \
