@@ -340,9 +340,9 @@ spec:
                 type: object
               purgeAfter:
                 default: 72h
-                description: |-
-                  How long the records of a deleted topic are kept. Applying the Topic again within this time restores them. If Flux or Argo CD
-                  manages this object, they are kept for at least 25h.
+                description: >-
+                  How long the records of a deleted topic are kept. Applying the Topic again
+                  within this time restores them.
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string

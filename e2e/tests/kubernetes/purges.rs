@@ -9,10 +9,10 @@ use tidemill_e2e::kube::{CLUSTER, Namespace, Operator, Size, apply, delete, exec
 use crate::merge::merged;
 
 const LIMIT: Duration = Duration::from_secs(240);
-const DAY_MS: u64 = 86_400_000;
+const HOUR_MS: u64 = 3_600_000;
 
-/// Waits until the topic is deleted, and checks that the alert has a day to fire.
-fn check_announced(ns: &str) -> Result<()> {
+/// Waits until the topic is deleted, and checks that the metric announces its purge in this many hours.
+fn check_announced(ns: &str, hours: u64) -> Result<()> {
     let purge_at_ms = until("the topic to be deleted", LIMIT, || {
         let describe = ["tidemill", "topic", "describe", "orders", "-o", "json"];
         let described = exec(ns, &format!("{CLUSTER}-broker-0"), &describe, b"")?.ok()?.stdout;
@@ -20,7 +20,11 @@ fn check_announced(ns: &str) -> Result<()> {
     })?;
     let now_ms = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() * 1000;
     let left_ms = purge_at_ms.saturating_sub(now_ms);
-    ensure!(left_ms > DAY_MS, "the topic is purged in {} minutes", left_ms / 60_000);
+    ensure!(
+        (left_ms + HOUR_MS / 2) / HOUR_MS == hours,
+        "the topic is purged in {} minutes",
+        left_ms / 60_000
+    );
     until("the metric of the purge", LIMIT, || Ok((metric(ns)? == purge_at_ms / 1000).then_some(())))
 }
 
@@ -30,7 +34,7 @@ fn metric(ns: &str) -> Result<u64> {
 
 #[test]
 #[ignore = "waits for two of the operator's sweeps: cargo xtask e2e --full"]
-fn the_purge_of_a_topic_from_git_is_announced_for_a_day() -> Result<()> {
+fn the_purge_of_a_topic_from_git_is_announced_and_obeys_its_delay() -> Result<()> {
     let namespace = Namespace::with_cluster("purge", Size::SMALL)?;
     let ns = namespace.name();
     let labels = json!({ "kustomize.toolkit.fluxcd.io/name": "apps" });
@@ -39,12 +43,14 @@ fn the_purge_of_a_topic_from_git_is_announced_for_a_day() -> Result<()> {
     apply(ns, &manifest)?;
     let id = namespace.wait_ready("tmt", "orders", LIMIT)?["status"]["topicId"].take();
     delete(ns, "tmt", "orders", LIMIT)?;
-    check_announced(ns)?;
+    check_announced(ns, 1)?;
 
     apply(ns, &manifest)?;
     ensure!(namespace.wait_ready("tmt", "orders", LIMIT)?["status"]["topicId"] == id, "it is a new topic");
     until("the metric to end", LIMIT, || Ok((metric(ns)? == 0).then_some(())))?;
-    seen("a deleted Topic with Flux's label had a day and a metric before its purge, and was restored")
+    seen(
+        "a deleted Topic with Flux's label had its own delay and a metric before its purge, and was restored",
+    )
 }
 
 /// The name of this module selects the test for `--gitops`.
@@ -72,7 +78,7 @@ mod gitops {
         flux.put("apps/orders.yaml", &merged(&topic("orders", 2), &invalid).to_string())?;
         let failure = flux.synced(ns, false)?;
         until("Flux to delete the Topic", LIMIT, || Ok(get(ns, "tmt", "orders")?.is_none().then_some(())))?;
-        check_announced(ns).context("Flux deleted the Topic while Git declares it")?;
+        check_announced(ns, 72).context("Flux deleted the Topic while Git declares it")?;
         seen(format!("Flux deleted a declared Topic, and the metric announced its purge: {failure}"))
     }
 }

@@ -114,8 +114,7 @@ pub struct TopicSpec {
     /// records.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How long the records of a deleted topic are kept. Applying the Topic again within this time restores them. If Flux or Argo CD
-    /// manages this object, they are kept for at least 25h.
+    /// How long the records of a deleted topic are kept. Applying the Topic again within this time restores them.
     #[serde(default = "purge_after")]
     pub purge_after: Duration,
     /// If true, the operator stops reconciling this Topic.

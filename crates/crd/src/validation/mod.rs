@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidemill_proto::v1;
 
+pub use self::apply::ApplyViolations;
 use self::rules::{Mode, Node};
 use crate::{
     Cluster, User, cluster, exchange, group, mirror, plan, schema,
@@ -54,8 +55,7 @@ pub fn validate(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
     violations
 }
 
-/// As [`validate`], but also reports the mistakes that `old` already has, and those that only an apply finds: in the metadata, and
-/// empty fields under the server-side apply that Flux uses.
+/// As [`validate`], but also reports the mistakes that `old` already has.
 #[must_use]
 pub fn validate_strictly(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
     let mut violations = validate(manifest, None);
@@ -66,8 +66,13 @@ pub fn validate_strictly(manifest: &Value, old: Option<&Value>) -> Vec<Violation
     {
         violations = validate(manifest, Some(old));
     }
-    violations.extend(apply::violations(schema, manifest));
     violations
+}
+
+/// The mistakes that only an apply to an API server finds. `tidemill apply` accepts them.
+#[must_use]
+pub fn apply_violations(manifest: &Value) -> ApplyViolations {
+    schema_of(manifest).map(|schema| apply::violations(schema, manifest)).unwrap_or_default()
 }
 
 fn broken_rules(schema: &'static Value, new: &Value, old: Option<&Value>, mode: Mode) -> Vec<Violation> {

@@ -8,7 +8,7 @@ use tidemill_crd::{
     wire::{self, topic::Request},
 };
 
-use super::{Shared, purges};
+use super::Shared;
 use crate::controller::PassError;
 
 /// The verdict is `Done` once the finalizer can be removed.
@@ -39,8 +39,7 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
     let planned = plan_topic(object, &wire::topic::observed(look.topic.as_ref(), &look.page));
     let done = |why: &str| Verdict::new(Outcome::Done, "Deleted", why);
     match planned.actions.into_iter().next().map(wire::topic::request) {
-        Some(Request::Delete(mut deletion)) => {
-            deletion.purge_after_ms = deletion.purge_after_ms.max(purges::min_delay_ms(topic));
+        Some(Request::Delete(deletion)) => {
             let mut response = batches.delete(deletion.clone()).await;
             if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue)
                 && !has_queue_object(topic, shared).await?

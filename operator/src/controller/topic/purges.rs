@@ -1,7 +1,7 @@
 //! Announces the purge of a topic whose Topic was deleted.
 //!
 //! The operator cannot see Git. With `force: true`, Flux deletes an object whose change is invalid and then fails to create it, which
-//! looks like any other deletion. So every purge is reported, and one that may be such an accident leaves the alert a day to fire.
+//! looks like any other deletion. So every purge is reported.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,25 +22,6 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Topics in one response.
 const PAGE: u32 = 1_000;
-/// A day, and an hour for the alert to start.
-const MIN_DELAY_MS: i64 = 25 * 3_600_000;
-/// The labels and annotations with which Flux and Argo CD mark their objects.
-const GITOPS_KEYS: [&str; 4] = [
-    "kustomize.toolkit.fluxcd.io/name",
-    "helm.toolkit.fluxcd.io/name",
-    "argocd.argoproj.io/tracking-id",
-    "argocd.argoproj.io/instance",
-];
-/// Argo CD's field manager. Its older versions mark objects only with a label that others set too.
-const ARGO_CD: &str = "argocd-controller";
-
-/// The shortest time for which the records of this Topic are kept after its deletion.
-pub(super) fn min_delay_ms(topic: &Topic) -> i64 {
-    let has_key = |key: &str| topic.labels().contains_key(key) || topic.annotations().contains_key(key);
-    let is_from_git = GITOPS_KEYS.into_iter().any(has_key)
-        || topic.managed_fields().iter().any(|fields| fields.manager.as_deref() == Some(ARGO_CD));
-    if is_from_git { MIN_DELAY_MS } else { 0 }
-}
 
 /// Keeps the metric up to date until it is dropped. It starts at once, so that a new leader does not interrupt the alert.
 pub(super) async fn run(shared: Arc<Shared>) {
@@ -86,23 +67,9 @@ fn purge(topic: v1::TopicState, watched: Option<&str>) -> Option<Purge> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
     use tidemill_crd::plan::manifest_uid;
 
     use super::*;
-
-    #[test]
-    fn only_a_topic_from_git_has_a_shortest_delay() {
-        for (metadata, expected) in [
-            (json!({"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}}), MIN_DELAY_MS),
-            (json!({"annotations": {"argocd.argoproj.io/tracking-id": "apps"}}), MIN_DELAY_MS),
-            (json!({"managedFields": [{"manager": "argocd-controller"}]}), MIN_DELAY_MS),
-            (json!({"labels": {"team": "shop"}, "managedFields": [{"manager": "kubectl"}]}), 0),
-        ] {
-            let topic = json!({"metadata": metadata, "spec": {"clusterRef": {"name": "demo"}}});
-            assert_eq!(min_delay_ms(&from_value(topic).unwrap()), expected, "{metadata}");
-        }
-    }
 
     #[test]
     fn only_the_purge_of_a_deleted_object_is_reported() {

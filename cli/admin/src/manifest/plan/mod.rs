@@ -27,6 +27,7 @@ mod fields;
 mod finding;
 mod first_queues;
 mod follow;
+mod force;
 mod generators;
 mod glob;
 mod groups;

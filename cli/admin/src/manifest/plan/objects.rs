@@ -9,6 +9,7 @@ use tidemill_crd::{GROUP, VERSION, validation};
 
 use super::{
     finding::{Effect, Findings, ObjectId, Origin},
+    force,
     prune::Pruning,
     tree::{Document, Tree},
 };
@@ -59,6 +60,7 @@ impl Objects {
             document.set_default_namespace(namespace);
         }
         let pruning = Pruning::new(&base, &tree, findings);
+        force::warn_of_short_purges(&tree, findings);
         let mut old = by_id(base.documents, Effect::UnknownDeletion, findings);
         let mut proposed = by_id(tree.documents, Effect::Invalid, findings);
         remove_unresolved(&mut old, &mut proposed, &pruning, findings);
@@ -72,7 +74,13 @@ impl Objects {
         for (id, document) in proposed {
             let before = old.get(&id);
             let is_deleted = pruning.deleted.contains_key(&id);
-            let problems = problems(&document.value, before.map(|before| &before.value));
+            let old_value = before.map(|before| &before.value);
+            let mut problems = problems(&document.value, old_value);
+            let (refusals, warnings) = apply_problems(&document.value, old_value, base.is_given);
+            problems.extend(refusals);
+            for warning in warnings {
+                findings.add(&origin(&id, &document), Effect::Advice, warning);
+            }
             if !problems.is_empty() {
                 for problem in problems {
                     findings.add(&origin(&id, &document), Effect::Invalid, problem);
@@ -233,6 +241,25 @@ fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
         problems.extend(spelling.errors.into_iter().filter(|error| error.starts_with("metadata.")));
     }
     problems
+}
+
+/// What only an apply to an API server refuses: first what the change adds, and then what deserves only a warning. The repository
+/// evidently lives with a mistake that the base has too. Without a base that is unknown, and only mistakes that every apply refuses count.
+fn apply_problems(manifest: &Value, old: Option<&Value>, has_base: bool) -> (Vec<String>, Vec<String>) {
+    let (new, mut refusals, mut warnings) = (validation::apply_violations(manifest), Vec::new(), Vec::new());
+    if new.metadata.is_empty() && new.empty_fields.is_empty() {
+        return (refusals, warnings);
+    }
+    let old = old.map(validation::apply_violations).unwrap_or_default();
+    for (violations, known, is_certain) in
+        [(new.metadata, old.metadata, true), (new.empty_fields, old.empty_fields, has_base)]
+    {
+        for violation in violations {
+            let list = if is_certain && !known.contains(&violation) { &mut refusals } else { &mut warnings };
+            list.push(format!("{}: {}", violation.field, violation.message));
+        }
+    }
+    (refusals, warnings)
 }
 
 /// The rule for the keys of `spec.config` has one message for all roles. This puts the key's role into its command.

@@ -285,3 +285,35 @@ fn what_an_apply_refuses_is_invalid() {
     }
     check(&[], &[("other.yaml", &orders("", "7d").replace("shop", "Shop_1"))], &[Invalid]);
 }
+
+#[test]
+fn a_short_purge_under_force_gets_a_warning() {
+    let topic = |metadata: &str, spec: &str| format!("{}  {spec}\n", orders(metadata, "7d"));
+    let (plain, forced) = (shop(""), shop("force: true"));
+    for (applier, topic, expected) in [
+        (&forced, topic("", "purgeAfter: 0s"), &[Advice][..]),
+        (
+            &plain,
+            topic("annotations: {kustomize.toolkit.fluxcd.io/force: Enabled}", "purgeAfter: 24h"),
+            &[Advice],
+        ),
+        (&forced, topic("", "purgeAfter: 25h"), &[]),
+        (&forced, topic("", "purgeAfter: 0s\n  deletionPolicy: Retain"), &[]),
+        (&plain, topic("", "purgeAfter: 0s"), &[]),
+    ] {
+        let files = [("flux.yaml", applier.as_str()), (FILE, topic.as_str())];
+        check(&files, &files, expected);
+    }
+}
+
+#[test]
+fn what_only_an_api_server_refuses_fails_only_the_commit_that_adds_it() {
+    let empty = |time: &str| format!("{}  config:\n", orders("", time));
+    let labelled = |time: &str| orders("labels: {team: a b}", time);
+    for mistaken in [&empty as &dyn Fn(&str) -> String, &labelled] {
+        let old = mistaken("7d");
+        check(&[], &[(FILE, &old)], &[Invalid]);
+        check(&[(FILE, &old)], &[(FILE, &old)], &[Advice]);
+        check(&[(FILE, &old)], &[(FILE, &mistaken("1d"))], &[RecordsDeleted, Advice]);
+    }
+}
