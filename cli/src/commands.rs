@@ -94,10 +94,15 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Offload(c) => offload::run(global, c),
         ClientCommand::Admin(AdminCommand::Request(c)) => admin::run(global, c),
         ClientCommand::Admin(AdminCommand::Verify(a)) => verify::run(global, *a),
-        ClientCommand::Admin(AdminCommand::Bench(a)) => tidemill_cli_bench::run(global, *a),
-        ClientCommand::Bench(c) => tidemill_cli_bench::run(global, c),
+        ClientCommand::Admin(AdminCommand::Bench(a)) => bench(global, *a),
+        ClientCommand::Bench(c) => bench(global, c),
         ClientCommand::Top(a) => top::run(global, &a),
         ClientCommand::Stats(c) => stats::run(global, c),
         ClientCommand::Version { output } => version::version(global, output),
     }
+}
+
+fn bench(global: &Global, args: tidemill_cli_bench::BenchArgs) -> Result<(), CliError> {
+    version::note_development_build(global);
+    tidemill_cli_bench::run(global, args)
 }

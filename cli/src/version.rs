@@ -7,6 +7,7 @@ use tidemill_cli_common::{
     connect,
     error::CliError,
     global::Global,
+    output,
     table::{self, Output},
 };
 use tidemill_client::{Client, ClientConfig, ClientError, v1};
@@ -15,6 +16,15 @@ use crate::args::VERSION;
 
 /// How long `version` waits for a cluster.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Says that this is a development build, if it is one. Its speed says little about Tidemill's.
+pub(crate) fn note_development_build(global: &Global) {
+    if env!("TIDEMILL_PROFILE") == "debug" && !global.quiet {
+        output::note(
+            "note: this is a development build, for trying Tidemill; to measure it or for real use, build it with --release",
+        );
+    }
+}
 
 /// Succeeds without a cluster too.
 pub(super) fn version(global: &Global, form: Output) -> Result<(), CliError> {

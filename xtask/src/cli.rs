@@ -12,6 +12,9 @@ use crate::{
 /// The command line.
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "The commands of the project", version)]
+#[command(
+    after_help = "`cargo xtask up [FLAG]...` builds the product as the tests do, and runs `tidemill up`."
+)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -7,6 +7,7 @@
 
 mod bench;
 mod build_size;
+mod cargo;
 mod chaos;
 mod cli;
 mod conda;

@@ -7,10 +7,8 @@ use std::{env, fs};
 use anyhow::{Context, bail, ensure};
 use cargo_metadata::{Metadata, MetadataCommand};
 
-/// The package that gives every development build the same features. See `xtask/features/Cargo.toml`.
-pub(crate) const FEATURES: &str = "tidemill-features";
-/// Compiles the tests with clippy's driver, and some of them without optimisation.
-const RUSTC_WRAPPER: &str = "xtask/rustc-wrapper.sh";
+pub(crate) use crate::cargo::FEATURES;
+use crate::cargo::{self, forget_own_build};
 
 /// The checkout that the command works on.
 pub(crate) struct Workspace {
@@ -95,15 +93,8 @@ impl Workspace {
 
     /// Cargo, started in the top folder.
     pub(crate) fn cargo(&self, args: &[&str]) -> Command {
-        let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let mut command = Command::new(cargo);
-        command.args(args).current_dir(&self.root);
-        // The checkout of an older revision may lack the script.
-        let wrapper = self.root.join(RUSTC_WRAPPER);
-        if env::var_os("RUSTC_WRAPPER").is_none() && wrapper.is_file() {
-            command.env("RUSTC_WRAPPER", wrapper);
-        }
-        forget_own_build(&mut command);
+        let mut command = cargo::command(&self.root);
+        command.args(args);
         command
     }
 
@@ -123,15 +114,4 @@ fn holds_sources(folder: &Path) -> bool {
     let foreign =
         name.starts_with('.') || name.starts_with("target") || ["gen", "node_modules"].contains(&&*name);
     !foreign && !["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|marker| folder.join(marker).exists())
-}
-
-/// `cargo run` describes the package it runs in the environment. Handed on, that would look like a change of input to
-/// build scripts and rebuild their packages.
-fn forget_own_build(command: &mut Command) {
-    const OWN: [&str; 5] = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_CRATE_", "CARGO_BIN_", "CARGO_PRIMARY_"];
-    for (name, _) in env::vars_os() {
-        if name.to_str().is_some_and(|name| OWN.iter().any(|prefix| name.starts_with(prefix))) {
-            command.env_remove(name);
-        }
-    }
 }

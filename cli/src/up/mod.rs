@@ -37,14 +37,23 @@ use crate::{roles, signals};
 /// Runs until a signal.
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
-    logs::open_audit_file(args.audit_log_file.as_deref())?;
-    logs::start(global, logs::level(global, "warn,audit=info"))?;
+    // In an open cluster, audit lines would be nearly all that a newcomer sees.
+    let prints_audit_lines = args.secure || global.verbose > 0;
+    logs::start_server(
+        global,
+        logs::level(global, "warn"),
+        prints_audit_lines,
+        args.audit_log_file.as_deref(),
+    )?;
     tidemill_runtime::open_files::raise_limit();
     let runtime = runtime()?;
     if !args.processes {
         roles::bulk_threads(&runtime)?;
     }
-    runtime.block_on(serve(global, &args))
+    let result = runtime.block_on(serve(global, &args));
+    // The members have stopped. A thread that still reads from a volume that hangs must not keep the process alive.
+    runtime.shutdown_background();
+    result
 }
 
 async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
@@ -117,6 +126,7 @@ impl Cluster {
         }
         // Scripts start their clients when they see this, so the manifests must be applied by then.
         if !global.quiet {
+            crate::version::note_development_build(global);
             announce(args, plan, id);
             secure_files::Files::of(layout.root()).announce(args);
         }

@@ -28,6 +28,15 @@ impl Service {
         #[cfg(feature = "test-util")]
         (Self::Memory, "memory"),
     ];
+
+    /// The services that text may name. A development build has the store in memory too, but only a test can create one.
+    fn nameable() -> impl Iterator<Item = &'static (Self, &'static str)> {
+        Self::ALL.iter().filter(|(service, _)| match service {
+            Self::S3 | Self::Gcs | Self::Azure => true,
+            #[cfg(feature = "test-util")]
+            Self::Memory => crate::backend::memory::has_stores(),
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +72,7 @@ impl FromStr for Location {
         // The text is not repeated in these errors, because a URL with a query or a user name may hold a secret.
         let refuse = |why: &str| StoreError::Config(why.to_owned());
         let (scheme, rest) = match text.split_once("://") {
-            None if Service::ALL.iter().any(|(_, scheme)| text.starts_with(&format!("{scheme}:"))) => {
+            None if Service::nameable().any(|(_, scheme)| text.starts_with(&format!("{scheme}:"))) => {
                 return Err(refuse(EXPECTED));
             }
             None => return folder(text),
@@ -74,7 +83,7 @@ impl FromStr for Location {
             Some(parts) => parts,
         };
         let &(service, _) =
-            Service::ALL.iter().find(|(_, s)| *s == scheme).ok_or_else(|| refuse(EXPECTED))?;
+            Service::nameable().find(|(_, s)| *s == scheme).ok_or_else(|| refuse(EXPECTED))?;
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let plain = |part: &str| {
             !matches!(part, "" | "." | "..")

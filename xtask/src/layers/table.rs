@@ -100,7 +100,8 @@ impl Layer {
             | "tidemill-smoke"
             | "tidemill-bench"
             | "tidemill-features"
-            | "xtask" => Self::Tools,
+            | "xtask"
+            | "xtask-launch" => Self::Tools,
             _ => return None,
         })
     }

@@ -15,7 +15,8 @@ use super::groups::selection;
 use super::job::Job;
 use crate::kube::output;
 
-/// How many binaries run at once. Each has a thread for every CPU.
+/// How many binaries run at once. Each has a thread for every CPU, and the first has two, because it mostly waits for its
+/// clusters and would otherwise end long after all the others.
 const AT_ONCE: usize = 3;
 
 /// A compiled test binary.
@@ -31,11 +32,14 @@ pub(super) fn run(job: &Job<'_>, members: &[Package], arguments: &[&str]) -> any
     let mut binaries = build(job, members)?;
     // The largest ones start clusters and take longest.
     binaries.sort_by_key(|binary| Reverse(binary.bytes));
-    let next = AtomicUsize::new(0);
+    let (next, cpus) = (AtomicUsize::new(0), thread::available_parallelism()?.get());
     let work = || {
         let mut failures = Vec::new();
-        while let Some(binary) = binaries.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let command = job.workspace.program(binary.path.as_str(), arguments, binary.folder.as_str());
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(binary) = binaries.get(index) else { break };
+            let mut command = job.workspace.program(binary.path.as_str(), arguments, binary.folder.as_str());
+            command.args((index == 0).then(|| format!("--test-threads={}", 2 * cpus)));
             if let Err(error) = job.exec(&command) {
                 failures.push(format!("{error:#}"));
                 if job.args.fail_fast {

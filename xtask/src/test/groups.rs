@@ -8,7 +8,7 @@ use crate::workspace::{FEATURES, Workspace};
 /// The packages whose tests one step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Group {
-    /// The product's crates, xtask and the smoke tests. A run without `--all` compiles only these.
+    /// The product's crates and the smoke tests. A run without `--all` compiles only these.
     Default,
     /// Everything in `sim`.
     Simulation,
@@ -16,6 +16,8 @@ pub(super) enum Group {
     Benchmarks,
     /// The tests with real processes, other than the smoke tests.
     Processes,
+    /// The project's own commands, whose tests also check the documentation.
+    Tools,
 }
 
 impl Group {
@@ -24,6 +26,7 @@ impl Group {
         match folder.split('/').next() {
             Some("sim") => Self::Simulation,
             Some("bench") => Self::Benchmarks,
+            Some("xtask") => Self::Tools,
             _ if folder == "e2e" => Self::Processes,
             _ => Self::Default,
         }
@@ -70,12 +73,11 @@ mod tests {
     #[test]
     fn the_default_group_has_the_product_and_the_smoke_tests() {
         let selected = selection(&members(Group::Default));
-        for name in
-            [FEATURES, "tidemill", "tidemill-cli-bench", "tidemill-operator", "tidemill-smoke", "xtask"]
-        {
+        for name in [FEATURES, "tidemill", "tidemill-cli-bench", "tidemill-operator", "tidemill-smoke"] {
             assert!(selected.contains(&format!("--package={name}")), "{name}");
         }
         assert_eq!(selection(&members(Group::Processes))[1..], ["--package=tidemill-e2e"]);
+        assert_eq!(selection(&members(Group::Tools))[1..], ["--package=xtask", "--package=xtask-launch"]);
     }
 
     #[test]

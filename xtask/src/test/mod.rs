@@ -187,7 +187,7 @@ mod tests {
         full.retain(|name| !all.contains(name));
         assert_eq!(
             full.join(" "),
-            "release-features rustdoc nginx bench-tests examples-go examples-java examples-node \
+            "rustdoc nginx bench-tests examples-go examples-java examples-node \
              release-files hosts crowd"
         );
     }

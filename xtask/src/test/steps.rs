@@ -34,7 +34,7 @@ impl Step {
 
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
-        ["release-features", "rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
+        ["rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
             || ["examples-go", "examples-java", "examples-node", "release-files"].contains(&self.name)
     }
 }
@@ -96,6 +96,15 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[],
         after: &[],
         run: suites::build_for_clusters,
+    },
+    // No other step runs beside it, because it needs the default ports and cargo's lock.
+    Step {
+        name: "first-command",
+        about: "the README's first command and its quickstart, as they are written",
+        lane: Lane::First,
+        needs: &[&BASH, &PYTHON],
+        after: &["build"],
+        run: |job| job.examples(&["first"]),
     },
     Step {
         name: "venv",
@@ -196,7 +205,7 @@ pub(super) static STEPS: &[Step] = &[
     // Every other step builds with the test-only features, which would hide code that needs them by mistake.
     Step {
         name: "release-features",
-        about: "the binaries compile without test-only features",
+        about: "`tidemill` compiles with its own features, as in a release build; --full adds the operator",
         lane: Lane::Code,
         needs: &[],
         after: &[],
@@ -299,6 +308,14 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| suites::group(job, Group::Simulation),
     },
     Step {
+        name: "xtask-tests",
+        about: "the tests of the project's own commands, and the checks of the documentation",
+        lane: Lane::Clusters,
+        needs: &[],
+        after: &["build-rest"],
+        run: |job| suites::group(job, Group::Tools),
+    },
+    Step {
         name: "bench-tests",
         about: "the tests of the benchmarks",
         lane: Lane::Clusters,
@@ -390,9 +407,17 @@ pub(super) static STEPS: &[Step] = &[
         name: "released-programs",
         about: "programs that were written for earlier releases still work",
         lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON],
+        needs: &[&BASH, &GIT, &GO, &PYTHON, &JAVA, &NODE],
         after: &["build", "venv"],
         run: released::programs,
+    },
+    Step {
+        name: "released-examples",
+        about: "the last release's guides and Python examples with today's libraries; --full runs all releases and languages",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GIT, &GO, &PYTHON, &KCAT, &JAVA, &NODE],
+        after: &["build", "venv"],
+        run: released::examples,
     },
     Step {
         name: "hosts",

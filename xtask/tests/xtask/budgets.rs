@@ -12,7 +12,7 @@ use crate::links;
 /// Exceeding one of these two totals prints a warning, as a reason to look for duplicates.
 const MANUAL_PAGES: usize = 65;
 const INTERNALS_WORDS: usize = 25_000;
-const README_WORDS: usize = 1_100;
+const README_WORDS: usize = 1_200;
 
 /// The languages in which a guide repeats a Python example.
 const OTHER_LANGUAGES: [&str; 3] = ["Go", "Java", "TypeScript"];

@@ -73,6 +73,11 @@ pub struct MemoryStore {
     state: Arc<Mutex<State>>,
 }
 
+/// Whether this process has ever created a store.
+pub(crate) fn has_stores() -> bool {
+    !STORES.lock().is_empty()
+}
+
 pub(super) fn connect(name: &str, prefix: &str) -> Result<Arc<dyn Backend>, StoreError> {
     let state = STORES.lock().get(name).and_then(Weak::upgrade);
     let state = state.ok_or_else(|| StoreError::NoBucket(format!("no in-memory store is named {name}")))?;
