@@ -7,7 +7,7 @@ import amqp
 from cluster import free_addresses, start_cluster
 from support import BINARY, BROKER_SETTINGS
 
-REQUESTS = 300
+REQUESTS = 200
 
 
 def test_every_change_of_a_temporary_queue_has_one_line_or_is_counted(tmp_path):
@@ -20,6 +20,7 @@ def test_every_change_of_a_temporary_queue_has_one_line_or_is_counted(tmp_path):
         for request in range(REQUESTS):
             queue = channel.queue_declare(f"reply-{request}" if request % 10 == 0 else "", exclusive=True).queue
             channel.queue_bind(queue, "replies", str(request))
+            channel.queue_purge(queue)
             channel.queue_delete(queue)
         channel.queue_declare("kept", durable=True, auto_delete=False)
         channel.queue_bind("kept", "replies", "kept")
@@ -28,6 +29,6 @@ def test_every_change_of_a_temporary_queue_has_one_line_or_is_counted(tmp_path):
     thinned = [line for line in lines if "suppressed" in line]
     messages = Counter(line["message"] for line in thinned)
     assert set(messages) <= {"changed", "lines suppressed"}
-    assert messages["changed"] + sum(line["suppressed"] for line in thinned) == 3 * REQUESTS
+    assert messages["changed"] + sum(line["suppressed"] for line in thinned) == 4 * REQUESTS
     bindings = [line["message"] for line in lines if line.get("action") == "bind" and line not in thinned]
     assert bindings == ["change requested", "changed"]

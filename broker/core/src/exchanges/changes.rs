@@ -186,7 +186,7 @@ impl Exchanges {
         };
         let Destination::Queue(queue) = &binding.destination else { return false };
         is_generated_queue_name(queue.as_str())
-            || self.metadata.mirror().table().group(queue).is_some_and(|record| record.is_temporary())
+            || self.metadata.mirror().table().temporary_queue(queue).is_some()
     }
 
     async fn send(

@@ -100,7 +100,7 @@ impl Change {
     /// Logs that `actor` is about to make the change.
     #[must_use]
     pub fn begin(self, actor: Actor) -> BoxFuture<'static, PendingChanges> {
-        PendingChanges::begin(vec![Some(self)], &|| actor.clone())
+        PendingChanges::begin(vec![Some(self)], &move || actor.clone())
     }
 }
 

@@ -407,7 +407,7 @@ impl QueueAdmin {
             let queue = self.catalog.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             queue.check_owner(ctx)?;
-            let audit = ctx.audit(Change::group("purge queue", name)).await;
+            let audit = self.catalog.audit_purge(ctx, &queue).await;
             let purged = self.calls.call_queue(ctx, queue.name(), Purge).await;
             let purged = audit.finish_with(purged, |count, change| change.with("messages", count)).await?;
             // In the other order, the ID of a message that is sent in between would outlive it.

@@ -6,10 +6,10 @@ use tidemill_types::{
     meta::{Command, QueueChange, Rejection, Reply},
 };
 
-use super::Catalog;
+use super::{Catalog, definition::Definition};
 use crate::{
     access::RequestContext,
-    audit::{Change, Outcome, groups, outcome_of, topics},
+    audit::{Audit, Change, Outcome, groups, outcome_of, topics},
     error::RequestError,
     quorum::Batchable,
 };
@@ -47,6 +47,16 @@ impl Batchable for QueueChanges {
 }
 
 impl Catalog {
+    /// Logs that a queue is about to be purged.
+    pub(in crate::queues) async fn audit_purge(&self, ctx: &RequestContext, queue: &Definition) -> Audit {
+        let change = Change::group("purge queue", queue.name());
+        if queue.is_temporary() {
+            ctx.audit_temporary(self.node.temporary_lines(), [change])
+        } else {
+            ctx.audit(change).await
+        }
+    }
+
     /// The lines of a change. The record of a temporary queue only follows the queue, whose requests are logged.
     fn describe(&self, change: &QueueChange) -> Vec<Change> {
         let table = self.metadata.mirror().table();

@@ -11,7 +11,6 @@ use super::{Consumers, UnsentLeases, presence::MAX_NAME_BYTES};
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
-    audit::Change,
     error::{RequestError, quoted},
     limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
     metrics::usage::content_bytes,
@@ -298,7 +297,7 @@ impl Consumers {
             self.catalog.check_declare_level(ctx).await?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_reader(ctx, &queue)?;
-            let audit = ctx.audit(Change::group("purge queue", queue.name())).await;
+            let audit = self.catalog.audit_purge(ctx, &queue).await;
             let purged = self.calls.call_queue(ctx, queue.name(), PurgeWaiting).await;
             audit.finish_with(purged, |count, change| change.with("messages", count)).await
         })
