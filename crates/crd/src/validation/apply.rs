@@ -10,20 +10,11 @@ use crate::{
 /// The keys and values of all annotations of an object, in bytes.
 const MAX_ANNOTATION_BYTES: usize = 256 << 10;
 
-/// The mistakes of a manifest that its definition allows.
-#[derive(Debug, Default)]
-pub struct ApplyViolations {
-    /// Every kind of apply refuses these.
-    pub metadata: Vec<Violation>,
-    /// The fields without a value. Only server-side apply, which Flux uses, refuses these.
-    pub empty_fields: Vec<Violation>,
-}
-
-pub(super) fn violations(schema: &Value, manifest: &Value) -> ApplyViolations {
-    let mut violations = ApplyViolations::default();
-    check_metadata(&manifest["metadata"], &mut violations.metadata);
+pub(super) fn violations(schema: &Value, manifest: &Value) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    check_metadata(&manifest["metadata"], &mut violations);
     if has_null(&manifest["spec"]) {
-        check_nulls(super::property(schema, "spec"), &manifest["spec"], "spec", &mut violations.empty_fields);
+        check_nulls(super::property(schema, "spec"), &manifest["spec"], "spec", &mut violations);
     }
     violations
 }

@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidemill_proto::v1;
 
-pub use self::apply::ApplyViolations;
 use self::rules::{Mode, Node};
 use crate::{
     Cluster, User, cluster, exchange, group, mirror, plan, schema,
@@ -69,9 +68,10 @@ pub fn validate_strictly(manifest: &Value, old: Option<&Value>) -> Vec<Violation
     violations
 }
 
-/// The mistakes that only an apply to an API server finds. `tidemill apply` accepts them.
+/// The mistakes that only an apply to an API server finds: in the metadata, and empty fields under the server-side apply that Flux
+/// uses. `tidemill apply` accepts them.
 #[must_use]
-pub fn apply_violations(manifest: &Value) -> ApplyViolations {
+pub fn apply_violations(manifest: &Value) -> Vec<Violation> {
     schema_of(manifest).map(|schema| apply::violations(schema, manifest)).unwrap_or_default()
 }
 

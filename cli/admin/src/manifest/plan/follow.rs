@@ -48,10 +48,11 @@ pub(super) fn read(side: Side<'_>) -> Result<Tree, CliError> {
         objects += tree.documents.len() + tree.unreadable.len();
         walk::check_size(objects)?;
         match file.scope.unbuilt.as_ref().filter(|_| !tree.is_empty()) {
-            Some(unbuilt) => walk.fail(unbuilt.error())?,
+            Some(unbuilt) => walk.fail_at(&file.scope, &file.real, unbuilt.error())?,
             None => named.push((file.real, tree)),
         }
     }
+    walk.is_lenient = false;
     let roots = roots(&walk::real_paths(side.paths), &walk.other);
     let mut follower = Follower {
         walk,

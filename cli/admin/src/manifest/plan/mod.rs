@@ -50,6 +50,7 @@ mod references;
 mod report;
 mod schemas;
 mod steps;
+mod strays;
 #[cfg(test)]
 mod tests;
 mod topics;

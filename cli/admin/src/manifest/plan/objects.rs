@@ -11,6 +11,7 @@ use super::{
     finding::{Effect, Findings, ObjectId, Origin},
     force,
     prune::Pruning,
+    strays,
     tree::{Document, Tree},
 };
 use crate::manifest::{kind::Kind, normalise::normalise};
@@ -41,6 +42,10 @@ pub(super) struct Objects {
 
 impl Objects {
     pub(super) fn validate(mut base: Tree, mut tree: Tree, namespace: &str, findings: &mut Findings) -> Self {
+        for document in base.documents.iter_mut().chain(&mut tree.documents) {
+            document.set_default_namespace(namespace);
+        }
+        strays::leave_out_mistakes(&mut base, &mut tree, findings);
         // A change of other kinds alone needs no warning.
         if base.is_given && base.is_empty() && (base.skipped == 0 || !tree.is_empty()) {
             let message =
@@ -55,9 +60,6 @@ impl Objects {
         }
         for (at, why) in &tree.unreadable {
             findings.add_for_file(at, Effect::Invalid, why.clone());
-        }
-        for document in base.documents.iter_mut().chain(&mut tree.documents) {
-            document.set_default_namespace(namespace);
         }
         let pruning = Pruning::new(&base, &tree, findings);
         force::warn_of_short_purges(&tree, findings);
@@ -220,7 +222,7 @@ fn by_id(
 }
 
 /// Everything that is wrong with a manifest, including the mistakes that `old` already has.
-fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
+pub(super) fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
     let version = format!("{GROUP}/{VERSION}");
     if manifest["apiVersion"] != version.as_str() {
         return vec![format!("apiVersion: expected {version}")];
@@ -244,20 +246,17 @@ fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
 }
 
 /// What only an apply to an API server refuses: first what the change adds, and then what deserves only a warning. The repository
-/// evidently lives with a mistake that the base has too. Without a base that is unknown, and only mistakes that every apply refuses count.
+/// evidently lives with a mistake that the base has too, and without a base any mistake may be an old one.
 fn apply_problems(manifest: &Value, old: Option<&Value>, has_base: bool) -> (Vec<String>, Vec<String>) {
-    let (new, mut refusals, mut warnings) = (validation::apply_violations(manifest), Vec::new(), Vec::new());
-    if new.metadata.is_empty() && new.empty_fields.is_empty() {
-        return (refusals, warnings);
-    }
-    let old = old.map(validation::apply_violations).unwrap_or_default();
-    for (violations, known, is_certain) in
-        [(new.metadata, old.metadata, true), (new.empty_fields, old.empty_fields, has_base)]
-    {
-        for violation in violations {
-            let list = if is_certain && !known.contains(&violation) { &mut refusals } else { &mut warnings };
-            list.push(format!("{}: {}", violation.field, violation.message));
-        }
+    let (violations, mut refusals, mut warnings) =
+        (validation::apply_violations(manifest), Vec::new(), Vec::new());
+    let known = match old {
+        Some(old) if !violations.is_empty() => validation::apply_violations(old),
+        _ => Vec::new(),
+    };
+    for violation in violations {
+        let list = if has_base && !known.contains(&violation) { &mut refusals } else { &mut warnings };
+        list.push(format!("{}: {}", violation.field, violation.message));
     }
     (refusals, warnings)
 }

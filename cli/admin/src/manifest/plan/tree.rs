@@ -46,6 +46,8 @@ pub(super) struct Document {
     pub(super) hidden: Option<&'static str>,
     /// Whether its Application deletes it and creates it again at every sync.
     pub(super) is_replaced: bool,
+    /// Whether it is in a hidden folder, and nothing among the manifests applies it.
+    pub(super) is_stray: bool,
 }
 
 impl Document {
@@ -127,6 +129,8 @@ pub(super) struct Tree {
     pub(super) documents: Vec<Document>,
     /// The places that may hold Tidemill objects but cannot be parsed, each with the reason.
     pub(super) unreadable: Vec<(String, String)>,
+    /// Such places in hidden folders, which only get a warning.
+    pub(super) stray_errors: Vec<(String, String)>,
     /// The number of other documents.
     pub(super) skipped: usize,
     /// Those of the other documents whose kind is in [`RELATED`].
@@ -193,6 +197,7 @@ impl Tree {
     pub(super) fn append(&mut self, other: Self) {
         self.documents.extend(other.documents);
         self.unreadable.extend(other.unreadable);
+        self.stray_errors.extend(other.stray_errors);
         self.skipped += other.skipped;
         self.related.extend(other.related);
         self.opaque.extend(other.opaque);

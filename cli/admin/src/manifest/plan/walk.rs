@@ -37,6 +37,8 @@ pub(super) struct Scope {
     pub(super) unbuilt: Option<Unbuilt>,
     /// The inputs of that tool, other than the files with the objects.
     pub(super) recipe: Vec<Rc<Value>>,
+    /// The hidden folder that the walk has entered by itself, without links.
+    hidden: Option<PathBuf>,
     /// A file is read once for each key.
     key: (Option<String>, Option<String>, BTreeSet<String>),
 }
@@ -57,6 +59,11 @@ impl Unbuilt {
 }
 
 impl Scope {
+    /// Whether a path without links is in a hidden folder that neither the user nor a kustomization has named.
+    pub(super) fn hides(&self, real: &Path) -> bool {
+        self.hidden.as_ref().is_some_and(|hidden| real.starts_with(hidden))
+    }
+
     fn needs_build(&mut self, folder: &Path, why: String, command: &'static str, recipe: Value) {
         let folder = folder.display().to_string();
         self.key.1.get_or_insert_with(|| folder.clone());
@@ -82,6 +89,8 @@ pub(super) struct Walk {
     pub(super) other: Vec<PathBuf>,
     /// What was found outside the manifests: errors, remote resources and generated ConfigMaps.
     pub(super) extra: Tree,
+    /// Whether mistakes in hidden folders only get a warning. It is false for the folders that Flux or Argo CD applies.
+    pub(super) is_lenient: bool,
     parsed: BTreeMap<PathBuf, Tree>,
     /// For each folder, its `.sourceignore` and whether it is the root of a repository.
     ignore_files: BTreeMap<PathBuf, (String, bool)>,
@@ -125,6 +134,7 @@ impl Walk {
             is_base: side.is_base,
             other: real_paths(side.other),
             extra: Tree::default(),
+            is_lenient: true,
             parsed: BTreeMap::new(),
             ignore_files: BTreeMap::new(),
             paths: 0,
@@ -139,6 +149,15 @@ impl Walk {
         }
         let help = error.help.map(|help| format!("; {help}")).unwrap_or_default();
         self.extra.unreadable.push((error.what, format!("{}{help}", error.why)));
+        Ok(())
+    }
+
+    /// As [`Self::fail`], but only notes an error at a path that `scope` hides.
+    pub(super) fn fail_at(&mut self, scope: &Scope, real: &Path, error: CliError) -> Result<(), CliError> {
+        if !scope.hides(real) {
+            return self.fail(error);
+        }
+        self.extra.stray_errors.push((error.what, error.why));
         Ok(())
     }
 
@@ -158,20 +177,22 @@ impl Walk {
                 self.paths += 1;
                 limit(self.paths, MAX_PATHS, "files and folders")?;
                 match path.canonicalize() {
-                    Err(error) => self.fail(unreadable(&path, &error))?,
+                    Err(error) => {
+                        let folder = path.ancestors().find_map(|folder| folder.canonicalize().ok());
+                        self.fail_at(&scope, &folder.unwrap_or_default(), unreadable(&path, &error))?;
+                    }
                     Ok(real) if !visited.insert((real.clone(), scope.key.clone())) => {}
                     Ok(real) if real.is_file() => {
                         files.push(File { is_named: path == start, path, real, scope });
                     }
                     Ok(real) if real.is_dir() => match self.folder(&path, Scope::clone(&scope)) {
-                        Ok((inner, scope)) => {
-                            pending.extend(inner.into_iter().rev().map(|path| (path, Rc::clone(&scope))));
-                        }
-                        Err(error) => self.fail(error)?,
+                        Ok(inner) => pending.extend(inner.into_iter().rev()),
+                        Err(error) => self.fail_at(&scope, &real, error)?,
                     },
                     // Reading a pipe or a device might never end.
-                    Ok(_) => {
-                        self.fail(CliError::usage(path.display().to_string(), "it is not a regular file"))?;
+                    Ok(real) => {
+                        let error = CliError::usage(path.display().to_string(), "it is not a regular file");
+                        self.fail_at(&scope, &real, error)?;
                     }
                 }
             }
@@ -179,8 +200,8 @@ impl Walk {
         Ok(files)
     }
 
-    /// The paths that count in a folder, and their scope.
-    fn folder(&mut self, path: &Path, mut scope: Scope) -> Result<(Vec<PathBuf>, Rc<Scope>), CliError> {
+    /// The paths that count in a folder, each with its scope.
+    fn folder(&mut self, path: &Path, mut scope: Scope) -> Result<Vec<(PathBuf, Rc<Scope>)>, CliError> {
         if let Some(kustomization) = Kustomization::read(path)? {
             let Kustomization { at, resources, remote, generated, edits, transformers } = kustomization;
             scope.key.0 = scope.key.0.take().or_else(|| edits.namespace.clone());
@@ -202,7 +223,8 @@ impl Walk {
             let documents =
                 generated.into_iter().map(|value| Document { at: at.clone(), value, ..Document::default() });
             self.extra.related.extend(documents);
-            return Ok((resources, Rc::new(scope)));
+            let scope = Rc::new(scope);
+            return Ok(resources.into_iter().map(|resource| (resource, Rc::clone(&scope))).collect());
         }
         if path.join("Chart.yaml").is_file() {
             let why = "it is a Helm chart with Tidemill objects".to_owned();
@@ -219,7 +241,17 @@ impl Walk {
             limit(self.paths + inner.len(), MAX_PATHS, "files and folders")?;
         }
         inner.sort();
-        Ok((inner, Rc::new(scope)))
+        let scope = Rc::new(scope);
+        let scope_of = |entry: &Path| {
+            let is_hidden = entry.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+            if self.is_lenient && is_hidden && scope.hidden.is_none() && entry.is_dir() && !entry.is_symlink()
+            {
+                Rc::new(Scope { hidden: entry.canonicalize().ok(), ..Scope::clone(&scope) })
+            } else {
+                Rc::clone(&scope)
+            }
+        };
+        Ok(inner.iter().map(|entry| (entry.clone(), scope_of(entry))).collect())
     }
 
     fn is_wanted(&self, entry: &Path) -> bool {
@@ -243,17 +275,21 @@ impl Walk {
             Ok(tree) => tree,
             // A path that the user gave must exist.
             Err(error) if file.is_named && !file.real.is_file() => return Err(error),
-            Err(error) => return self.fail(error).map(|()| Tree::default()),
+            Err(error) => return self.fail_at(&file.scope, &file.real, error).map(|()| Tree::default()),
         };
         limit(self.bytes, MAX_BYTES, "bytes")?;
         // Patches are followed only for the other kinds, and the caller refuses the rest.
         for edits in file.scope.edits.iter().rev() {
             if let Err(why) = edits.apply(&mut tree, file.scope.unbuilt.is_none()) {
-                self.fail(CliError::usage(file.path.display().to_string(), why))?;
+                self.fail_at(&file.scope, &file.real, CliError::usage(file.path.display().to_string(), why))?;
             }
         }
         if !file.scope.edits.is_empty() {
             tree.retain(&|document| !document.is_local_config());
+        }
+        if file.scope.hides(&file.real) {
+            tree.stray_errors = std::mem::take(&mut tree.unreadable);
+            tree.all_mut().for_each(|document| document.is_stray = true);
         }
         Ok(tree)
     }

@@ -317,3 +317,23 @@ fn what_only_an_api_server_refuses_fails_only_the_commit_that_adds_it() {
         check(&[(FILE, &old)], &[(FILE, &mistaken("1d"))], &[RecordsDeleted, Advice]);
     }
 }
+
+#[test]
+fn a_mistake_in_a_hidden_folder_fails_only_if_something_applies_it_or_the_change_makes_it() {
+    let (copy, other) = (orders("", "7d"), orders("", "7d").replace("name: orders", "name: other"));
+    let (template, unparsable) =
+        (copy.replace("name: orders", "name: <NAME>"), format!("{copy}{{{{ end }}}}: ["));
+    for file in [
+        (".bak/orders.yaml", copy.as_str()),
+        (".templates/topic.yaml", &template),
+        (".templates/topic.yaml", &unparsable),
+        (".old/kustomization.yaml", "resources: [missing.yaml]"),
+    ] {
+        check(&[file], &[file], &[Advice]);
+    }
+    let applied = [("flux.yaml", &*shop("")), ("shop/.templates/topic.yaml", &template)];
+    check(&applied[..1], &applied, &[Invalid]);
+    let hidden = ".deploy/other.yaml";
+    check(&[(hidden, &other)], &[(hidden, &other.replace("7d", "soon"))], &[Invalid]);
+    check(&[(hidden, &other)], &[], &[TopicDeleted]);
+}
