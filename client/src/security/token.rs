@@ -53,17 +53,12 @@ impl Token {
             }
             Source::File(path) => path,
         };
-        let (first, mut is_failing) = (read(&path)?, false);
+        let first = read(&path)?;
         if !path.is_file() {
             return Ok(Self::Fixed(first));
         }
-        Ok(Self::File(Reloading::new(format!("{path:?}"), first, move || {
-            let result = read(&path);
-            if let (Err(error), false) = (&result, is_failing) {
-                tracing::warn!(%error, "cannot reload the token; using the previous one");
-            }
-            is_failing = result.is_err();
-            result.ok()
+        Ok(Self::File(Reloading::new(format!("{path:?}"), first, move |_| {
+            read(&path).map(Some).map_err(|error| error.to_string())
         })))
     }
 

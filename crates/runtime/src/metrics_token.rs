@@ -35,12 +35,12 @@ impl MetricsToken {
             Err(error) => return Err(error),
         };
         let file = file.to_owned();
-        Ok(Self(Reloading::new(format!("{file:?}"), tokens, move || {
+        Ok(Self(Reloading::new(format!("{file:?}"), tokens, move |_| {
             let tokens = read_tokens(&file);
             if let Err(error) = &tokens {
                 tracing::debug!(?file, %error, "cannot read the token file of /metrics");
             }
-            Some(tokens.ok())
+            Ok(Some(tokens.ok()))
         })))
     }
 

@@ -140,7 +140,7 @@ fn a_certificate_file_that_hangs_stops_no_connection() -> Result<()> {
     cli("topic create orders", "")?;
     until("the hang is noticed", || {
         cli("produce orders", "a\n")?;
-        Ok(secure.cluster.warnings().iter().any(|line| line.contains("reading files does not finish")))
+        Ok(secure.cluster.warnings().iter().any(|line| line.contains("reading does not finish")))
     })?;
     assert_eq!(cli("consume orders --max 1", "")?, "a\n");
     secure.cluster.stop()

@@ -25,10 +25,10 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
     ClientCertificate, Mode, Peer, READ_BUFFER, SmallRecords, WRITE_BUFFER, peer,
-    pem::{Contents, Pem, RELOAD_INTERVAL, TlsError, reloading},
+    pem::{Contents, FromPem, Pem, TlsError},
     provider,
 };
-use crate::{net::Socket, reload::Reloading};
+use crate::net::Socket;
 
 /// The first byte of a TLS handshake. No HTTP or Kafka request starts with it.
 const HANDSHAKE: u8 = 0x16;
@@ -46,11 +46,11 @@ static PROCESS: OnceLock<Arc<ServerTls>> = OnceLock::new();
 /// The certificates of a process's listeners.
 #[derive(Debug)]
 pub struct ServerTls {
-    internal: Reloading<ServerConfig>,
+    internal: FromPem<ServerConfig>,
     /// The role's certificate, for clients.
-    clients: Reloading<ClientFacing>,
+    clients: FromPem<ClientFacing>,
     /// The certificate that clients get instead, unless they ask for a name that only the role's has.
-    public: Option<Reloading<ClientFacing>>,
+    public: Option<FromPem<ClientFacing>>,
     domain: String,
     internal_mode: Mode,
     http_mode: Mode,
@@ -91,13 +91,13 @@ impl ServerTls {
             paths.map(Pem::File).collect()
         };
         let own_domain = domain.to_owned();
-        let internal = reloading(files(dir, Some(&dir.join("ca.crt"))), move |files| {
+        let internal = FromPem::new(files(dir, Some(&dir.join("ca.crt"))), move |files| {
             if internal_mode != Mode::Off {
                 check_role(&files[0], &own_domain)?;
             }
             build(files, true)
         })?;
-        let for_clients = |dir: &Path| reloading(files(dir, client_ca), ClientFacing::new);
+        let for_clients = |dir: &Path| FromPem::new(files(dir, client_ca), ClientFacing::new);
         let (clients, public) = (for_clients(dir)?, public_dir.map(for_clients).transpose()?);
         Ok(Self {
             internal,
@@ -111,9 +111,9 @@ impl ServerTls {
 
     /// What a client gets that asks for the server name `requested`. One that connects to an IP address asks for none.
     async fn for_client(&self, requested: Option<&str>) -> Arc<ClientFacing> {
-        let own = self.clients.not_older_than(RELOAD_INTERVAL).await;
+        let own = self.clients.current().await;
         let Some(public) = &self.public else { return own };
-        let public = public.not_older_than(RELOAD_INTERVAL).await;
+        let public = public.current().await;
         let name = requested.and_then(|name| ServerName::try_from(name).ok());
         let is_inside = name.is_some_and(|name| !public.is_valid_for(&name) && own.is_valid_for(&name));
         if is_inside { own } else { public }
@@ -234,7 +234,7 @@ impl Acceptor {
             _ => false,
         };
         let mut config = if is_internal {
-            ServerConfig::clone(&*tls.internal.not_older_than(RELOAD_INTERVAL).await)
+            ServerConfig::clone(&*tls.internal.current().await)
         } else {
             let requested = start.client_hello().server_name().map(str::to_owned);
             tls.for_client(requested.as_deref()).await.config.clone()

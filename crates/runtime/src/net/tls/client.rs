@@ -10,10 +10,10 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     READ_BUFFER, Rejection, WRITE_BUFFER,
-    pem::{Contents, Pem, RELOAD_INTERVAL, TlsError, reloading},
+    pem::{Contents, FromPem, Pem, TlsError},
     provider,
 };
-use crate::{reload::Reloading, world::BoxIo};
+use crate::world::BoxIo;
 
 /// How a client verifies servers, and its own certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct ClientTls {
 /// Runs the handshake of outgoing connections.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct Connector {
-    config: Reloading<ClientConfig>,
+    config: Arc<FromPem<ClientConfig>>,
     server_name: Option<ServerName<'static>>,
     /// A server without TLS is dialled again in plain text.
     pub(in crate::net) allows_plaintext: bool,
@@ -56,7 +56,7 @@ impl Connector {
     ) -> Result<Self, TlsError> {
         let own = tls.certificate.iter().flat_map(|(certificate, key)| [certificate, key]);
         let sources = trusted.into_iter().chain(own).cloned().collect();
-        let config = reloading(sources, build)?;
+        let config = Arc::new(FromPem::new(sources, build)?);
         let server_name = tls.server_name.as_deref().map(server_name).transpose()?;
         Ok(Self { config, server_name, allows_plaintext: false })
     }
@@ -68,12 +68,12 @@ impl Connector {
 
     /// The error has the kind `Unsupported` if the server does not speak TLS.
     pub(in crate::net) async fn handshake(&self, host: &str, io: BoxIo) -> io::Result<BoxIo> {
-        self.handshake_with(self.config.not_older_than(RELOAD_INTERVAL).await, host, io).await
+        self.handshake_with(self.config.current().await, host, io).await
     }
 
     /// As [`Self::handshake`], without asking for HTTP/2.
     pub(in crate::net) async fn handshake_without_alpn(&self, host: &str, io: BoxIo) -> io::Result<BoxIo> {
-        let mut config = ClientConfig::clone(&*self.config.not_older_than(RELOAD_INTERVAL).await);
+        let mut config = ClientConfig::clone(&*self.config.current().await);
         config.alpn_protocols.clear();
         self.handshake_with(Arc::new(config), host, io).await
     }

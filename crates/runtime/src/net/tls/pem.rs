@@ -105,32 +105,36 @@ impl Contents {
 }
 
 /// A value that is built from PEM files, and rebuilt when they change. Files that cannot be used leave the last value in place.
-/// `build` gets the contents of `sources`, in their order.
-pub(super) fn reloading<T: Send + Sync + 'static>(
-    sources: Vec<Pem>,
-    build: impl Fn(&[Contents]) -> Result<T, TlsError> + Send + 'static,
-) -> Result<Reloading<T>, TlsError> {
-    let mut contents = read(&sources)?;
-    let (name, first, mut last_error) = (format!("{sources:?}"), build(&contents)?, None::<TlsError>);
-    let mut reload = move || {
-        let now = read(&sources)?;
-        if now == contents {
-            return Ok(None);
-        }
-        let value = build(&now)?;
-        contents = now;
-        tracing::info!(files = ?sources, "reloaded the TLS files");
-        Ok::<_, TlsError>(Some(value))
-    };
-    Ok(Reloading::new(name, first, move || {
-        let result = reload();
-        let error = result.as_ref().err().cloned();
-        if let Some(error) = error.as_ref().filter(|e| last_error.as_ref() != Some(*e)) {
-            tracing::warn!(%error, "cannot reload the TLS files; using the previous ones");
-        }
-        last_error = error;
-        result.ok().flatten()
-    }))
+pub(super) struct FromPem<T>(Reloading<(Vec<Contents>, Arc<T>)>);
+
+impl<T> fmt::Debug for FromPem<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
+    }
+}
+
+impl<T: Send + Sync + 'static> FromPem<T> {
+    /// `build` gets the contents of `sources`, in their order.
+    pub(super) fn new(
+        sources: Vec<Pem>,
+        build: impl Fn(&[Contents]) -> Result<T, TlsError> + Send + Sync + 'static,
+    ) -> Result<Self, TlsError> {
+        let contents = read(&sources)?;
+        let value = Arc::new(build(&contents)?);
+        Ok(Self(Reloading::new(format!("{sources:?}"), (contents, value), move |(last, _)| {
+            let contents = read(&sources).map_err(|error| error.0)?;
+            if contents == *last {
+                return Ok(None);
+            }
+            let value = Arc::new(build(&contents).map_err(|error| error.0)?);
+            tracing::info!(files = ?sources, "reloaded the TLS files");
+            Ok(Some((contents, value)))
+        })))
+    }
+
+    pub(super) async fn current(&self) -> Arc<T> {
+        self.0.not_older_than(RELOAD_INTERVAL).await.1.clone()
+    }
 }
 
 fn read(sources: &[Pem]) -> Result<Vec<Contents>, TlsError> {
