@@ -2,6 +2,7 @@ import { isIP } from "node:net";
 import { Channel, connectivityState, type ChannelInterface } from "@grpc/grpc-js";
 import { Credentials } from "./credentials.js";
 import { deferCall } from "./deferred-call.js";
+import { allowDraining } from "./draining.js";
 import { directFailure, proxyFor, splitServer, type HttpProxy } from "./proxy.js";
 import type { Settings } from "./settings.js";
 
@@ -127,7 +128,7 @@ export class FailoverChannel implements ChannelInterface {
   private open(): Channel {
     const { server, proxy } = this;
     const serverName = this.settings.tlsServerName || splitServer(server).host;
-    return new Channel(`dns:${proxy?.address ?? server}`, this.credentials.forChannel(serverName), {
+    const channel = new Channel(`dns:${proxy?.address ?? server}`, this.credentials.forChannel(serverName), {
       "grpc.keepalive_time_ms": 10_000,
       "grpc.keepalive_timeout_ms": 10_000,
       "grpc.initial_reconnect_backoff_ms": 100,
@@ -147,5 +148,7 @@ export class FailoverChannel implements ChannelInterface {
       ...(proxy && { "grpc.http_connect_target": `dns:${server}`, "grpc.default_authority": server }),
       ...(proxy?.login && { "grpc.http_connect_creds": proxy.login }),
     });
+    allowDraining(channel, this.closing.signal);
+    return channel;
   }
 }
