@@ -328,19 +328,19 @@ func largeRequests(t *testing.T, client *tidemill.Client) {
 
 func forwardedTombstone(t *testing.T, client *tidemill.Client) {
 	ctx, _ := limited(t)
-	check(t, client.CreateTopic(ctx, "table", tidemill.TopicConfig{Settings: map[string]string{"cleanup.policy": "compact"}}))
+	check(t, client.CreateTopic(ctx, "forwarded", tidemill.TopicConfig{Settings: map[string]string{"cleanup.policy": "compact"}}))
 	publish := func(key, value []byte) {
-		_, err := client.Publish(ctx, "table", tidemill.Record{Key: key, Value: value})
+		_, err := client.Publish(ctx, "forwarded", tidemill.Record{Key: key, Value: value})
 		check(t, err)
 	}
 	publish([]byte("k"), nil)
 	publish([]byte("k"), []byte{})
-	for record, err := range client.Read(ctx, "table", tidemill.ReadConfig{UntilEnd: true}) {
+	for record, err := range client.Read(ctx, "forwarded", tidemill.ReadConfig{UntilEnd: true}) {
 		check(t, err)
 		publish(record.Key, record.Value)
 	}
 	var tombstones []string
-	for record, err := range client.Read(ctx, "table", tidemill.ReadConfig{UntilEnd: true}) {
+	for record, err := range client.Read(ctx, "forwarded", tidemill.ReadConfig{UntilEnd: true}) {
 		check(t, err)
 		tombstones = append(tombstones, strconv.FormatBool(record.Value == nil))
 	}
