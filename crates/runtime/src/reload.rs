@@ -112,7 +112,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         let thread = std::thread::Builder::new().name("tidemill-reload".to_owned());
         match thread.spawn(move || shared.read(&last, number)) {
             Ok(_) => {
-                (state.number, state.reading_since) = (number, state.reading_since.or(Some(state.began)))
+                (state.number, state.reading_since) = (number, state.reading_since.or(Some(state.began)));
             }
             Err(error) => self.0.report(state, Some(format!("cannot start a thread: {error}"))),
         }
