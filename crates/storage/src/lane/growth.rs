@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::core::Core;
+use super::{core::Core, headroom::spare_bytes};
 use crate::{config::EngineConfig, format::BLOCK, shared::Shared};
 
 /// Three quarters of it must still make a useful reserve.
@@ -36,9 +36,13 @@ impl Core {
         segment_bytes(&shared.config, written.max(stored))
     }
 
-    /// The size that the reserve should have now.
+    /// The size that the reserve should have now. It never shrinks, so it must not grow into the headroom.
     pub(super) fn wanted_reserve(&self, shared: &Shared) -> u64 {
-        reserve_bytes(&shared.config, self.segment_bytes(shared))
+        let (grown, whole) =
+            (reserve_bytes(&shared.config, self.segment_bytes(shared)), self.whole_reserve(shared));
+        let fits =
+            || shared.disk.space(&self.lane.dir).is_ok_and(|space| spare_bytes(shared, space) >= grown);
+        if grown > whole && fits() { grown } else { whole }
     }
 
     /// The size of a whole reserve, whose shares are kept for fences. Growth for which the disk had no room does not count.

@@ -337,6 +337,22 @@ fn a_lane_that_starts_small_takes_space_in_proportion_to_its_use_and_reaches_its
 }
 
 #[test]
+fn a_reserve_grows_only_while_that_leaves_the_headroom_free() {
+    let bench = growing(55);
+    let (engine, _) = bench.boot();
+    bench.disk.set_total(used(&bench) + (1600 << 10));
+    for e in 0..8 {
+        bench.clock.advance(Duration::from_secs(1));
+        assert_eq!(add(&engine, entry_of(1, e, 100_000, 0), AddKind::Normal), Some(AddOutcome::Ok));
+    }
+    assert_eq!(engine.info().lanes[0].reserve_bytes, 768 << 10);
+    bench.disk.set_total(100 << 20);
+    bench.clock.advance(Duration::from_secs(2));
+    engine.step();
+    assert_eq!(engine.info().lanes[0].reserve_bytes, 1536 << 10);
+}
+
+#[test]
 fn a_lane_that_starts_small_recovers_from_a_full_disk_at_every_size() {
     for entries in [1, 9, 12, 30, 70] {
         let bench = growing(60);
