@@ -1,22 +1,28 @@
 package tidemill
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-// assignment is one period in which a stream reads a partition.
+// assignment is one period in which a member reads a partition. On resumable streams, it outlives the stream.
 type assignment struct {
 	id        uint64
 	partition topicPartition
 	start     int64
-	session   *session
-	changed   signal // Wakes its turn: committed has risen, or interrupted is set.
+	grant     []byte
+	resumable bool
+	member    *membership
+	changed   signal                  // Wakes its turn: committed has risen, the member is confirmed, or interrupted is set.
+	ctx       context.Context         // For the handler.
+	cancel    context.CancelCauseFunc // Nil without CancelOnLoss.
 
 	// A turn uses these for each record, without the lock.
 	processed   atomic.Int64
+	succeeded   atomic.Bool // Since the last update.
 	interrupted atomic.Bool // No further call may start.
 
 	// These belong to the turn while one runs. At other times, the dispatcher's mutex guards them.
@@ -25,24 +31,33 @@ type assignment struct {
 
 	// The dispatcher's mutex guards these.
 	inbox               []arrival // Deliveries that have arrived during a turn.
+	received            int64     // No call covers this offset or a later one.
 	reported, committed int64
 	rewinds             uint64
 	held                pb.PartitionAction // The PAUSE or BACK_OFF that no RESUME has followed.
 	retryAt             time.Time
 	timer               *time.Timer // For the end of a backoff, or of the wait for a list.
 	ready               bool        // It is in the dispatcher's line.
+	stale               bool        // The backlog is from a stream that has ended.
+	awaitsVerdict       bool
+	mustGiveUp          bool // A verdict says so, and the history does not yet.
 	paused              bool
 	revoked             bool
 	ended               bool
 }
 
-func newAssignment(s *session, from *pb.PartitionAssignment) *assignment {
+func (d *dispatcher) newAssignment(from *pb.PartitionAssignment, resumable bool) *assignment {
 	partition := topicPartition{from.Topic, from.Partition}
 	a := &assignment{
-		id: from.Id, partition: partition, start: from.Offset, session: s, changed: newSignal(),
-		backlog: backlog{partition: partition, decodedUntil: from.Offset}, reported: from.Offset, committed: from.Offset,
+		id: from.Id, partition: partition, start: from.Offset, grant: from.Grant, resumable: resumable,
+		member: d.member, changed: newSignal(), ctx: d.detached,
+		backlog:  backlog{partition: partition, decodedUntil: from.Offset},
+		received: from.Offset, reported: from.Offset, committed: from.Offset,
 	}
 	a.processed.Store(from.Offset)
+	if d.config.CancelOnLoss {
+		a.ctx, a.cancel = context.WithCancelCause(d.detached)
+	}
 	return a
 }
 
@@ -53,10 +68,18 @@ func (a *assignment) markProcessed(offset int64) {
 	}
 }
 
-// update returns the update that the session sends next, with the current progress in it.
+// markSucceeded is like markProcessed. It avoids a store for each record, which costs much more than a load.
+func (a *assignment) markSucceeded() {
+	if !a.succeeded.Load() {
+		a.succeeded.Store(true)
+	}
+}
+
+// update returns the update that is sent next, with the current progress in it.
 // This method and the following ones need the dispatcher's mutex.
 func (a *assignment) update() *pb.PartitionUpdate {
-	update, processed := a.session.openUpdate(a.id), a.processed.Load()
+	update, processed := a.member.openUpdate(a.id), a.processed.Load()
+	update.Succeeded = a.succeeded.Swap(false) || update.Succeeded
 	if processed > a.reported {
 		update.Failing, a.reported = false, processed
 	}
@@ -68,16 +91,26 @@ func (a *assignment) update() *pb.PartitionUpdate {
 }
 
 func (a *assignment) reportProgress() {
-	if !a.ended && a.processed.Load() > a.reported {
+	if !a.ended && (a.processed.Load() > a.reported || a.succeeded.Load()) {
 		a.update()
 	}
 }
 
-func (a *assignment) reportFailure(text string, failing bool) {
-	if !a.ended {
-		update := a.update()
-		update.Failures, update.Error, update.Failing = update.Failures+1, text, failing
+// reportFailure reports a failure and the step that follows it. The record is nil unless the failure may be a sign of an outage.
+func (a *assignment) reportFailure(text string, next step, record *pb.FailedRecord) {
+	if a.ended {
+		return
 	}
+	update := a.update()
+	update.Failures, update.Error, update.Failing = update.Failures+1, text, next == stepRetry || next == stepAsk
+	if record == nil {
+		return
+	}
+	if update.Failed.GetOffset() == record.Offset {
+		record.Calls += update.Failed.GetCalls()
+	}
+	record.Exhausted = next == stepAsk && a.member.connected
+	update.Failed, a.awaitsVerdict = record, record.Exhausted
 }
 
 // hold drops the records, and leaves them on the broker until resume. No turn may be running.
@@ -95,8 +128,31 @@ func (a *assignment) resume() {
 // release confirms a revocation.
 func (a *assignment) release() {
 	a.update().Action = pb.PartitionAction_PARTITION_ACTION_RELEASE
-	a.session.releasedProgress = a.session.releasedProgress || a.hasUncommitted()
-	a.session.remove(a)
+	a.end()
+	if m := a.member; !a.resumable {
+		m.releasedProgress = m.releasedProgress || a.hasUncommitted()
+		delete(m.byID, a.id)
+	}
+}
+
+func (a *assignment) end() {
+	a.ended = true
+	if a.cancel != nil {
+		a.cancel(ErrPartitionLost)
+	}
+	if a.member.byPartition[a.partition] == a {
+		delete(a.member.byPartition, a.partition)
+	}
+}
+
+// restart forgets what was sent on a stream that has ended, so that the next one gets whatever still applies.
+func (a *assignment) restart() {
+	a.stale, a.inbox, a.awaitsVerdict = true, nil, false
+	a.reported, a.rewinds, a.held = a.committed, 0, pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED
+	if a.ended {
+		a.release()
+	}
+	a.reportProgress()
 }
 
 func (a *assignment) hasUncommitted() bool { return a.processed.Load() > a.committed }

@@ -10,9 +10,8 @@ import (
 // A last attempt with too little time would turn a record that is not written into one that is unknown.
 const minAttemptTimeout = 5 * time.Second
 
-// attempt is one call of PublishBatch, Publish or Send.
+// attempt is one call of PublishBatch or Send.
 type attempt struct {
-	batched       bool // It calls PublishBatch.
 	afterPrevious bool
 	ended         chan struct{} // The remaining fields are valid once it is closed.
 
@@ -30,19 +29,16 @@ type reply struct {
 
 // start makes an attempt in the background. Every attempt at a request sends the same records and Publisher.
 func (l *lane) start(r *request, afterPrevious bool) {
-	a := &attempt{batched: l.batching, afterPrevious: afterPrevious, ended: make(chan struct{})}
+	a := &attempt{afterPrevious: afterPrevious, ended: make(chan struct{})}
 	r.attempt = a
 	ctx, cancel := context.WithTimeout(l.client.abandoned, min(max(time.Until(r.deadline), minAttemptTimeout), attemptTimeout))
 	go func() {
 		defer close(a.ended)
 		defer cancel()
-		switch {
-		case a.batched:
-			a.err = l.callPublishBatch(ctx, r, a)
-		case l.to.isQueue:
+		if l.to.isQueue {
 			a.err = l.callSend(ctx, r, a)
-		default:
-			a.err = l.callPublish(ctx, r, a)
+		} else {
+			a.err = l.callPublishBatch(ctx, r, a)
 		}
 		if a.err == nil && a.confirmed == nil && len(a.replies) != r.count() {
 			a.err = incompleteResponse()
@@ -67,20 +63,6 @@ func (l *lane) callPublishBatch(ctx context.Context, r *request, a *attempt) err
 		a.replies = expandRuns(response, r.count())
 	}
 	return nil
-}
-
-func (l *lane) callPublish(ctx context.Context, r *request, a *attempt) error {
-	request, err := l.to.publishRequest(r.encoded)
-	if err != nil {
-		return err
-	}
-	request.Publisher = r.publisher
-	response, err := l.client.messages.Publish(ctx, request)
-	a.next, a.replies = response.GetPublisher(), make([]reply, len(response.GetResults()))
-	for i, result := range response.GetResults() {
-		a.replies[i] = reply{Position{Partition: result.Partition, Offset: result.Offset}, result.Error}
-	}
-	return err
 }
 
 func (l *lane) callSend(ctx context.Context, r *request, a *attempt) error {

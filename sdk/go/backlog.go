@@ -40,7 +40,7 @@ func (b *backlog) position() int64 {
 
 // listWait returns how much longer a list of up to limit records should wait to fill.
 func (b *backlog) listWait(limit int, wait time.Duration) time.Duration {
-	if len(b.records) > 0 || b.queued == 0 || b.queued >= limit {
+	if len(b.records) > 0 || b.queued == 0 || b.queued >= limit || b.queue[len(b.queue)-1].Isolated {
 		return 0
 	}
 	first := slices.IndexFunc(b.queue, func(a arrival) bool { return a.count > 0 })

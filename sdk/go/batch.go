@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	maxRequestBytes = 4 << 20
+	// The encoded records of a request. With its other fields, it stays below 1 MiB, which is nginx's default limit.
+	maxRequestBytes = 1<<20 - 16<<10
 	// The limit for Publish and Send.
 	maxRequestRecords = 10_000
 	// The limit for PublishBatch.
@@ -39,7 +40,7 @@ type entry struct {
 func addItem(batches []*batch, sealed, maxRecords int, it *item, e entry) []*batch {
 	if len(batches) == sealed {
 		batches = append(batches, &batch{outcomes: &outcomes{}})
-	} else if full := batches[len(batches)-1]; len(full.entries) >= maxRecords || full.size+it.size > maxRequestBytes {
+	} else if full := batches[len(batches)-1]; len(full.entries) >= maxRecords || len(full.encoded)+it.maxEncodedBytes() > maxRequestBytes {
 		// The next batch is likely to be as large, and then need not grow.
 		encoded := make([]byte, 0, min(len(full.encoded)+len(full.encoded)/16, maxRequestBytes))
 		batches = append(batches, &batch{encoded: encoded, entries: make([]entry, 0, len(full.entries)), outcomes: &outcomes{}})

@@ -90,7 +90,7 @@ type TopicConfig struct {
 }
 
 // CreateTopic creates a topic. It also succeeds, and changes nothing, if the topic exists with the named settings and at least
-// as many partitions. Brokers before 0.5.0 require the same configuration, and ignore KeepExisting.
+// as many partitions.
 func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
 	request := &pb.CreateTopicRequest{
 		Name: name, Partitions: max(config.Partitions, 1), Config: config.Settings,

@@ -79,17 +79,17 @@ type ConsumeConfig struct {
 	OnUnreadable func(topic string, partition uint32, err error)
 
 	// Concurrency is how many partitions are handled at once, each in order, up to 10,000. The default is 1.
-	// It is ignored with brokers before 0.5.0.
 	Concurrency int
 	// BatchSize is the length of a full list for [Client.ConsumeBatches], up to 100,000. The default is 500.
 	BatchSize int
 	// BatchWait is how long a list waits to fill after its first record has arrived, up to 1 minute.
 	// The default is 100 ms, and a negative value means no wait.
 	BatchWait time.Duration
-	// DeadLetterTopic is an existing topic that gets a record after MaxAttempts failures, or after [Reject].
+	// DeadLetterTopic is an existing topic that gets a record that keeps failing or ending the process, or after [Reject].
 	// The record is committed only after that. Without it, a record is retried for ever.
 	DeadLetterTopic string
-	// MaxAttempts is how often the handler is called before a record becomes a dead letter. The default is 5.
+	// MaxAttempts is how often the handler is called before a record becomes a dead letter, even during an outage.
+	// By default that happens after 5 calls, but the broker lets the retries continue while every record fails.
 	MaxAttempts int
 	// AtMostOnce commits each record or list before the handler is called, and retries nothing. It excludes DeadLetterTopic.
 	AtMostOnce bool
@@ -101,15 +101,19 @@ type ConsumeConfig struct {
 	// OnFailure is called for each failure of the handler for one record. The default action is Retry. Attempts count from 1,
 	// and start again when the partition is assigned again. It excludes OnError.
 	OnFailure func(record ConsumedRecord, err error, attempt int) Action
+	// CancelOnLoss cancels the handler's context with [ErrPartitionLost] when the consumer learns that it has lost the partition,
+	// and ignores the result of that call. It excludes AtMostOnce.
+	CancelOnLoss bool
 }
 
 // Consume joins a group and calls the handler for each record, in the order of its partition. It commits records after the
 // handler has returned nil for them, so delivery is at-least-once. A panic counts as a failure. While a record is retried, the
-// other partitions continue, except with brokers before 0.5.0 and as [ConsumeConfig.OnError] describes.
+// other partitions continue, except as [ConsumeConfig.OnError] describes. After a broken connection, the consumer resumes with
+// its partitions and its progress.
 //
 // When ctx ends, Consume lets the running handlers finish, commits and returns nil. The handler's context has the values of ctx
-// and is cancelled only at the time limit of [Client.Shutdown]. Consume returns an error if a retry cannot cure it, or if the
-// last commit fails.
+// and is cancelled only at the time limit of [Client.Shutdown], or by [ConsumeConfig.CancelOnLoss]. Consume returns an error if
+// a retry cannot cure it, or if the last commit fails.
 func (c *Client) Consume(ctx context.Context, config ConsumeConfig, handler func(context.Context, ConsumedRecord) error) error {
 	return c.consume(ctx, config, handlers{single: handler})
 }
@@ -148,6 +152,8 @@ func (config ConsumeConfig) validate(lists bool) error {
 		return invalid("invalid MaxAttempts %d: it requires a DeadLetterTopic", config.MaxAttempts)
 	case config.DeadLetterTopic != "" && config.AtMostOnce:
 		return invalid("set either DeadLetterTopic or AtMostOnce, not both")
+	case config.CancelOnLoss && config.AtMostOnce:
+		return invalid("set either CancelOnLoss or AtMostOnce, not both")
 	case config.DeadLetterTopic != "" && config.reads(config.DeadLetterTopic):
 		return invalid("invalid DeadLetterTopic %q: use a topic that the consumer does not read", config.DeadLetterTopic)
 	}
@@ -185,7 +191,6 @@ func (config ConsumeConfig) withDefaults() ConsumeConfig {
 	config.Concurrency = max(config.Concurrency, 1)
 	config.BatchSize = cmp.Or(config.BatchSize, defaultBatchSize)
 	config.BatchWait = max(cmp.Or(config.BatchWait, defaultBatchWait), 0)
-	config.MaxAttempts = cmp.Or(config.MaxAttempts, defaultMaxAttempts)
 	config.Name = displayName(cmp.Or(config.Name, config.Instance))
 	return config
 }

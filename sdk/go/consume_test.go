@@ -332,6 +332,7 @@ func TestInvalidOptionsAreRefusedByName(t *testing.T) {
 		"MaxAttempts":     {single(ConsumeConfig{MaxAttempts: 1}), single(ConsumeConfig{MaxAttempts: -1, DeadLetterTopic: "d"})},
 		"DeadLetterTopic": {single(ConsumeConfig{DeadLetterTopic: "t"}), single(ConsumeConfig{DeadLetterTopic: "t.dead", Pattern: "x|t.*"})},
 		"AtMostOnce":      {single(ConsumeConfig{AtMostOnce: true, DeadLetterTopic: "d"})},
+		"CancelOnLoss":    {single(ConsumeConfig{AtMostOnce: true, CancelOnLoss: true}), client.Transform(ctx, "id", complete(ConsumeConfig{CancelOnLoss: true}), nil)},
 		"Prefetch":        {client.Work(ctx, WorkConfig{Prefetch: 10_001}, nil)},
 		"Offset":          {read(ReadConfig{Offset: new(int64(1))}), read(ReadConfig{Offset: new(int64(-1)), Partition: new(uint32(0))})},
 	} {

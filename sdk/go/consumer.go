@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
@@ -29,7 +28,7 @@ type handlers struct {
 	list   func(context.Context, []ConsumedRecord) error
 }
 
-// consumer has the rules for calling a handler. A dispatcher applies them to ConsumeStream, and a subscription to Consume.
+// consumer has the rules for calling a handler. A dispatcher applies them to ConsumeStream, and a transformation to Consume.
 type consumer struct {
 	handlers
 	notifier
@@ -39,8 +38,6 @@ type consumer struct {
 	streams  reopener
 	// A record that has failed is retried before any other.
 	retriesFirst bool
-
-	warnOfConcurrency, warnOfPause sync.Once
 }
 
 func (c *Client) newConsumer(ctx context.Context, config ConsumeConfig, h handlers) *consumer {
@@ -57,24 +54,7 @@ func (c *consumer) run(ctx context.Context) error {
 	if err := c.checkDeadLetterTopic(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	for {
-		err := c.dispatch(ctx)
-		if !errors.Is(err, errOlderBroker) {
-			return err
-		} else if ctx.Err() != nil {
-			return nil
-		}
-		err = c.consumeFromOlderBroker(ctx)
-		if (lostPartition(err) || c.streams.awaits(err)) && ctx.Err() != nil {
-			return nil
-		}
-		if err == nil || !c.canReopen(err) || ctx.Err() != nil {
-			return err
-		}
-		if !c.streams.pause(ctx, err) {
-			return nil
-		}
-	}
+	return c.dispatch(ctx)
 }
 
 func (c *consumer) canReopen(err error) bool { return c.streams.canRetry(err) || lostPartition(err) }
@@ -103,9 +83,10 @@ const (
 	stepAdvance    step = iota // The records are processed.
 	stepSplit                  // Pass them again, one at a time.
 	stepRetry                  // Try the record again after a backoff.
+	stepAsk                    // Let the broker choose between a retry and a dead letter.
 	stepDeadLetter             // Publish its dead letter.
 	stepStop                   // Stop the consumer with the error.
-	stepAbandon                // The time limit of closing has passed.
+	stepAbandon                // The call was cancelled, so its result does not count.
 )
 
 // failureHistory is what a consumer remembers about the failures in one partition. It names records by their offsets, so that it
@@ -119,7 +100,8 @@ type failedRecord struct {
 	offset   int64
 	attempts int   // Calls of the handler.
 	failures int   // Of the handler and of the dead letter.
-	givenUp  error // The handler's last error, once the record is due to become a dead letter.
+	err      error // The handler's last one.
+	givenUp  bool  // The record is due to become a dead letter.
 	backoff  backoff
 }
 
@@ -132,8 +114,8 @@ func (c *consumer) listLimit(offset int64, history *failureHistory) int {
 }
 
 // call passes records to the handler. It returns the next step, and the handler's error.
-func (c *consumer) call(records []ConsumedRecord, history *failureHistory) (step, error) {
-	if failed := &history.record; failed.givenUp != nil {
+func (c *consumer) call(ctx context.Context, records []ConsumedRecord, history *failureHistory) (step, error) {
+	if failed := &history.record; failed.givenUp {
 		if failed.offset == records[0].Offset {
 			return stepDeadLetter, nil
 		}
@@ -142,15 +124,18 @@ func (c *consumer) call(records []ConsumedRecord, history *failureHistory) (step
 	}
 	err := c.client.invoke(len(records), func() error {
 		if c.list == nil {
-			return c.single(c.detached, records[0])
+			return c.single(ctx, records[0])
 		}
-		return c.list(c.detached, slices.Clone(records)) // The handler may keep or reorder its list.
+		return c.list(ctx, slices.Clone(records)) // The handler may keep or reorder its list.
 	})
-	if c.detached.Err() != nil {
+	if ctx.Err() != nil {
 		return stepAbandon, nil // A handler that returns after it was cancelled may not have done its work.
 	}
 	if err == nil {
-		*history = failureHistory{singlyUntil: history.singlyUntil}
+		if history.record.attempts > 0 {
+			// The cause was temporary, so the remaining records form a list again.
+			*history = failureHistory{}
+		}
 		return stepAdvance, nil
 	}
 	return c.decide(records, history, err), err
@@ -171,6 +156,7 @@ func (c *consumer) decide(records []ConsumedRecord, history *failureHistory, err
 	}
 	failed.attempts++
 	failed.failures++
+	failed.err = err
 	action := Retry
 	if c.config.OnFailure != nil {
 		action = c.config.OnFailure(first, err, failed.attempts)
@@ -181,9 +167,12 @@ func (c *consumer) decide(records []ConsumedRecord, history *failureHistory, err
 		next = stepStop
 	case action == Skip || c.config.AtMostOnce:
 		next, text, *failed = stepAdvance, "the handler failed, and is not retried", failedRecord{}
-	case c.config.DeadLetterTopic != "" && (isRejection(err) || failed.attempts >= c.config.MaxAttempts):
-		failed.givenUp = err
+	case c.config.DeadLetterTopic == "":
+	case isRejection(err) || c.config.MaxAttempts != 0 && failed.attempts >= c.config.MaxAttempts:
+		failed.givenUp = true
 		return stepDeadLetter
+	case c.config.MaxAttempts == 0 && failed.attempts >= defaultMaxAttempts:
+		next, text = stepAsk, "the handler keeps failing"
 	}
 	if c.config.OnFailure == nil {
 		c.warn(text, first, "error", err)

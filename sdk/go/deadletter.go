@@ -3,13 +3,9 @@ package tidemill
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
-
-const reservedHeaderPrefix = "tidemill-"
 
 // checkDeadLetterTopic makes a missing topic or grant fail at the start, and not at the first bad record.
 // It also returns nil when ctx ends.
@@ -41,13 +37,9 @@ func (c *consumer) publishDeadLetter(record ConsumedRecord, failed *failedRecord
 	request := &pb.PublishDeadLetterRequest{
 		Group: c.config.Group, Record: &pb.PartitionOffset{Topic: record.Topic, Partition: record.Partition, Offset: record.Offset},
 		DeadLetterTopic: c.config.DeadLetterTopic, Attempts: uint32(failed.attempts),
-		Rejected: isRejection(failed.givenUp), Error: errorText(failed.givenUp),
+		Rejected: isRejection(failed.err), Error: errorText(failed.err),
 	}
 	response, err := c.client.messages.PublishDeadLetter(ctx, request)
-	if isUnimplemented(err) {
-		// The call fails if its only record does.
-		_, err = c.client.messages.Publish(ctx, &pb.PublishRequest{Topic: request.DeadLetterTopic, Records: []*pb.Record{deadLetter(record, request)}})
-	}
 	if err != nil {
 		err = fmt.Errorf("cannot publish a dead letter to %s: %w", request.DeadLetterTopic, c.client.convert(err))
 		c.warn("retrying: the dead letter failed", record, "error", err)
@@ -57,7 +49,7 @@ func (c *consumer) publishDeadLetter(record ConsumedRecord, failed *failedRecord
 	if response.GetGone() {
 		c.warnOfGoneRecord(record, record.Offset)
 	} else {
-		c.warn("wrote the record to the dead-letter topic", record, "to", request.DeadLetterTopic, "attempts", failed.attempts, "error", failed.givenUp)
+		c.warn("wrote the record to the dead-letter topic", record, "to", request.DeadLetterTopic, "attempts", failed.attempts, "error", failed.err)
 		c.client.counters.deadLetters.Add(1)
 	}
 	*failed = failedRecord{}
@@ -68,37 +60,4 @@ func (c *consumer) publishDeadLetter(record ConsumedRecord, failed *failedRecord
 func (c *consumer) warnOfGoneRecord(neighbour ConsumedRecord, offset int64) {
 	neighbour.Offset = offset
 	c.warn("no dead letter was written, because the record no longer exists", neighbour)
-}
-
-// deadLetter builds the copy that a broker before 0.5.0 cannot build itself.
-func deadLetter(record ConsumedRecord, request *pb.PublishDeadLetterRequest) *pb.Record {
-	headers := slices.DeleteFunc(slices.Clone(record.Headers), func(h Header) bool { return strings.HasPrefix(h.Key, reservedHeaderPrefix) })
-	add := func(name string, value any) {
-		headers = append(headers, Header{reservedHeaderPrefix + name, fmt.Append([]byte{}, value)})
-	}
-	reason := "max-deliveries"
-	if request.Rejected {
-		reason = "rejected"
-	}
-	add("origin-queue", request.Group)
-	add("origin-topic", record.Topic)
-	add("origin-partition", record.Partition)
-	add("origin-offset", record.Offset)
-	add("deliveries", request.Attempts)
-	add("dead-letter-reason", reason)
-	add("last-error", request.Error)
-	return &pb.Record{Key: record.Key, Value: record.Value, Headers: encodeHeaders(headers), TimestampMs: record.Timestamp.UnixMilli()}
-}
-
-// deepCopy returns records whose bytes a handler can change without changing a dead letter.
-func deepCopy(records []ConsumedRecord) []ConsumedRecord {
-	records = slices.Clone(records)
-	for i := range records {
-		r := &records[i]
-		r.Key, r.Value, r.Headers = slices.Clone(r.Key), slices.Clone(r.Value), slices.Clone(r.Headers)
-		for j := range r.Headers {
-			r.Headers[j].Value = slices.Clone(r.Headers[j].Value)
-		}
-	}
-	return records
 }

@@ -15,9 +15,7 @@ import (
 const (
 	// After this long without a request, InitPublisher tells the lane about added partitions.
 	publisherIdleLimit = time.Minute
-	// After this long, a lane tries PublishBatch again on a broker that lacked it.
-	fallbackLifetime = time.Minute
-	maxInFlight      = 4
+	maxInFlight        = 4
 	// A smaller request waits until none is in flight, so that more records share it.
 	minFurtherBytes = 256 << 10
 	// The Publisher that follows this sequence has a new id, which only the broker can choose.
@@ -32,10 +30,7 @@ func (l *lane) deliver(first *request) {
 		}
 		return
 	}
-	if !l.to.isQueue && !l.batching && time.Now().After(l.batchAgainAt) {
-		l.setBatching(true)
-	}
-	l.extensible, l.latest = l.batching, l.publisher
+	l.extensible, l.latest = !l.to.isQueue, l.publisher
 	l.send(first, l.publisher)
 	for len(l.flight) > 0 {
 		oldest := l.flight[0]
@@ -105,10 +100,7 @@ func (l *lane) complete(r *request) (failure *Error) {
 		a := r.attempt
 		<-a.ended
 		l.extensible = l.extensible && a.confirmed != nil && a.next != nil
-		if a.batched && isUnimplemented(a.err) {
-			l.setBatching(false)
-			l.batchAgainAt = time.Now().Add(fallbackLifetime)
-		} else if failure = l.apply(r); failure == nil || !failure.Retryable {
+		if failure = l.apply(r); failure == nil || !failure.Retryable {
 			return failure
 		} else if !a.afterPrevious && !c.pause(ctx, &b, "write to "+l.to.name, failure) {
 			return failure

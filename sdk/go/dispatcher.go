@@ -2,7 +2,6 @@ package tidemill
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -17,32 +16,42 @@ type dispatcher struct {
 	*consumer
 	running    context.Context // Ends when the consumer stops. No turn starts after that.
 	stop       context.CancelFunc
+	abort      context.CancelCauseFunc // Ends the current stream, and lets no other follow.
 	goroutines sync.WaitGroup
+	member     *membership
 
 	mu       sync.Mutex
-	session  *session                              // The latest one.
 	line     []*assignment                         // Those that wait for a turn.
-	busy     map[topicPartition]*assignment        // Those with a running turn or dead letter, also of earlier sessions.
+	busy     map[topicPartition]*assignment        // Those with a running turn or dead letter, also if they have ended.
 	failures map[topicPartition]*pb.ConsumeFailure // For the callback, which needs a runner like a handler.
 	runners  int
 	idle     int       // Runners that wait for work, and have not been signalled.
 	work     sync.Cond // Wakes them.
 	finished bool      // No stream follows.
 	stopErr  error     // The first reason for which a turn has stopped the consumer.
+
+	awaitingCommit int         // Turns that wait for the broker before a call with AtMostOnce.
+	leaveTimer     *time.Timer // Runs while a stopping consumer waits only for the broker.
 }
 
-// dispatch consumes until ctx ends, a retry cannot help, or a broker lacks ConsumeStream. It waits for all handlers.
+// dispatch consumes until ctx ends or a retry cannot help. It waits for all handlers.
 func (c *consumer) dispatch(ctx context.Context) error {
 	d := &dispatcher{
-		consumer: c, session: newSession(), runners: 1,
+		consumer: c, member: newMembership(), runners: 1,
 		busy: map[topicPartition]*assignment{}, failures: map[topicPartition]*pb.ConsumeFailure{},
 	}
 	d.work.L = &d.mu
 	d.running, d.stop = context.WithCancel(ctx)
 	defer d.stop()
 	// The streams outlive ctx, because they carry the last commit.
-	streamCtx, abort := context.WithCancel(c.detached)
-	defer abort()
+	streamCtx, abort := context.WithCancelCause(c.detached)
+	defer abort(nil)
+	d.abort = abort
+	context.AfterFunc(d.running, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.advanceStop()
+	})
 	defer c.client.pauses.watch(d.applyPauses)()
 	var err error
 	d.goroutines.Go(func() {
@@ -50,17 +59,19 @@ func (c *consumer) dispatch(ctx context.Context) error {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.finished = true
+		d.stopLeaveTimer()
+		d.endAssignments()
 		d.work.Broadcast()
 	})
 	d.runTurns()
 	d.goroutines.Wait()
 
 	d.mu.Lock()
-	stopErr, uncommitted := d.stopErr, d.session.hasUncommitted()
+	stopErr, uncommitted := d.stopErr, d.member.hasUncommitted()
 	d.mu.Unlock()
 	switch {
 	case stopErr != nil:
-		if err != nil && uncommitted && !errors.Is(err, errOlderBroker) {
+		if err != nil && uncommitted {
 			d.warnOfUncommitted(err)
 		}
 		return stopped{stopErr}
@@ -83,10 +94,10 @@ func (d *dispatcher) applyPauses(where groupTopic, partitions []uint32) {
 		}
 	}
 	for _, index := range partitions {
-		refresh(d.session.byPartition[topicPartition{where.topic, index}])
+		refresh(d.member.byPartition[topicPartition{where.topic, index}])
 	}
 	if len(partitions) == 0 {
-		for _, a := range d.session.byID {
+		for _, a := range d.member.byID {
 			refresh(a)
 		}
 	}
@@ -102,8 +113,12 @@ func (d *dispatcher) schedule(a *assignment) {
 
 // reconcile tells the broker what an assignment's state requires, and reports whether it can take a turn now.
 func (d *dispatcher) reconcile(a *assignment) bool {
-	a.interrupted.Store(a.ended || a.revoked || a.paused)
 	occupant := d.busy[a.partition]
+	if a.stale && occupant != a {
+		a.stale = false
+		a.backlog.rewind()
+	}
+	a.interrupted.Store(a.ended || a.revoked || a.paused || a.stale)
 	if occupant == a {
 		if a.interrupted.Load() {
 			a.changed.raise()
@@ -124,7 +139,20 @@ func (d *dispatcher) reconcile(a *assignment) bool {
 		}
 		return false
 	}
-	if d.running.Err() != nil || d.wakeAfter(a, time.Until(a.retryAt)) {
+	if d.running.Err() != nil || a.awaitsVerdict {
+		return false
+	}
+	if a.mustGiveUp {
+		a.mustGiveUp, a.history.record.givenUp, a.retryAt = false, true, time.Time{}
+		if len(a.backlog.records) > 0 {
+			d.startDeadLetter(a)
+			return false
+		}
+	}
+	if d.wakeAfter(a, time.Until(a.retryAt)) {
+		if a.history.record.failures >= backOffFrom && a.held == pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED {
+			a.hold(pb.PartitionAction_PARTITION_ACTION_BACK_OFF)
+		}
 		return false
 	}
 	if a.held != pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED {

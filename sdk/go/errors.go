@@ -1,6 +1,7 @@
 package tidemill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ var (
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrLeaseLost is the [context.Cause] of a worker's handler whose message may now be with another worker.
 	ErrLeaseLost = errors.New("lease lost")
+	// ErrPartitionLost is the [context.Cause] of a consumer's handler that [ConsumeConfig.CancelOnLoss] has cancelled.
+	ErrPartitionLost = errors.New("partition lost")
 	// ErrClosed means that [Client.Close] or [Client.Shutdown] has been called.
 	ErrClosed = errors.New("the client is closed")
 )
@@ -90,8 +93,8 @@ func convert(err error) *Error {
 			e.Retryable, e.RetryAfter = true, detail.RetryDelay.AsDuration()
 		}
 	}
-	if s.Code() == codes.Unimplemented && e.Message == "" {
-		e.Message = "the broker does not know this method; this library needs brokers of version 0.4.0 or later"
+	if s.Code() == codes.Unimplemented && e.Code == "" {
+		e.Message = cmp.Or(e.Message, "the broker does not know this method") + "; upgrade the brokers to 0.5.0 or later first"
 	}
 	switch {
 	case e.Code != "":
@@ -139,9 +142,6 @@ func hasCode(err error, wanted ...string) bool {
 	var e *Error
 	return errors.As(err, &e) && slices.Contains(wanted, e.Code)
 }
-
-// isUnimplemented reports whether the broker is too old for a method. Such a call has had no effect.
-func isUnimplemented(err error) bool { return status.Code(err) == codes.Unimplemented }
 
 func isRetryable(err error) bool {
 	var e *Error

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"reflect"
-	"slices"
 	"testing"
 	"time"
 
@@ -25,21 +24,14 @@ func respondWith(response any) func(grpc.ServerStream) error {
 	return func(stream grpc.ServerStream) error { return stream.SendMsg(response) }
 }
 
-var confirm = respondWith(&pb.PublishResponse{Results: []*pb.PublishResult{{}}, Publisher: &pb.Publisher{}})
-
-// The methods that brokers before 0.5.0 lack.
-var newMethods = []string{
-	pb.Messages_PublishBatch_FullMethodName, pb.Messages_ConsumeStream_FullMethodName, pb.Messages_PublishDeadLetter_FullMethodName,
-}
+var confirm = respondWith(&pb.PublishBatchResponse{Runs: []*pb.PublishedRun{{Count: 1}}, Publisher: &pb.Publisher{}})
 
 // serve returns the address, and a function that stops the server.
-// Methods that the script lacks get an empty response, except that the new ones are unknown.
+// Methods that the script lacks get an empty response.
 func (s script) serve(t *testing.T, address string, options ...grpc.ServerOption) (string, func()) {
 	server := grpc.NewServer(append(options, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		if method, _ := grpc.MethodFromServerStream(stream); s[method] != nil {
 			return s[method](stream)
-		} else if slices.Contains(newMethods, method) {
-			return status.Error(codes.Unimplemented, "")
 		}
 		return stream.SendMsg(&pb.CommitResponse{})
 	}))...)

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// What a record and a header occupy in memory besides their bytes. They also keep a request within the broker's header limit.
+	// What a record and a header occupy in memory besides their bytes.
 	recordOverheadBytes = 64
 	headerOverheadBytes = 64
 	// The most that Protobuf adds to a record without headers: three tags with their lengths, and the timestamp.

@@ -46,19 +46,17 @@ type lane struct {
 	wake    signal // A batch has begun, or has become large enough to be sent behind others.
 
 	// The client's mutex guards these.
-	batches  []*batch // Those with a record that has no outcome yet.
-	sealed   int      // This many first batches have become requests.
-	batching bool     // It uses PublishBatch. Only the lane's goroutine changes it.
+	batches []*batch // Those with a record that has no outcome yet.
+	sealed  int      // This many first batches have become requests.
 
 	// Only the lane's goroutine uses these.
-	flight       []*request    // Oldest first.
-	returned     []*request    // To be sent with new Publishers, before any other batch.
-	extensible   bool          // Further requests may join the flight.
-	publisher    *pb.Publisher // For the next request until renewAt, and otherwise the previous one for InitPublisher.
-	renewAt      time.Time
-	latest       *pb.Publisher // From the broker. It routes a request that joins the flight.
-	batchAgainAt time.Time
-	failure      error // Of the last attempt, if that failed.
+	flight     []*request    // Oldest first.
+	returned   []*request    // To be sent with new Publishers, before any other batch.
+	extensible bool          // Further requests may join the flight.
+	publisher  *pb.Publisher // For the next request until renewAt, and otherwise the previous one for InitPublisher.
+	renewAt    time.Time
+	latest     *pb.Publisher // From the broker. It routes a request that joins the flight.
+	failure    error         // Of the last attempt, if that failed.
 }
 
 // enqueue waits for room and copies the item into its lane.
@@ -82,7 +80,7 @@ func (c *Client) enqueue(ctx context.Context, to destination, it *item, async bo
 func (c *Client) laneTo(to destination) *lane {
 	l := c.lanes[to]
 	if l == nil {
-		l = &lane{client: c, to: to, created: time.Now(), wake: newSignal(), batching: !to.isQueue}
+		l = &lane{client: c, to: to, created: time.Now(), wake: newSignal()}
 		c.lanes[to] = l
 		go l.run()
 	}
@@ -91,9 +89,9 @@ func (c *Client) laneTo(to destination) *lane {
 
 // add accepts an item that has its room. It needs the client's mutex.
 func (l *lane) add(it *item, async bool) *Result {
-	maxRecords := maxRequestRecords
-	if l.batching {
-		maxRecords = maxBatchRecords
+	maxRecords := maxBatchRecords
+	if l.to.isQueue {
+		maxRecords = maxRequestRecords
 	}
 	l.batches = addItem(l.batches, l.sealed, maxRecords, it, entry{accepted: time.Since(l.created), async: async})
 	b := l.batches[len(l.batches)-1]
@@ -101,12 +99,6 @@ func (l *lane) add(it *item, async bool) *Result {
 		l.wake.raise()
 	}
 	return b.lastResult()
-}
-
-func (l *lane) setBatching(batching bool) {
-	l.client.mu.Lock()
-	defer l.client.mu.Unlock()
-	l.batching = batching
 }
 
 func (l *lane) run() {
@@ -151,7 +143,7 @@ func (l *lane) take() *request {
 }
 
 // takeBatch turns the next batch into a request, without the records that have waited for too long.
-// It returns nil if there is no batch of at least minBytes.
+// It returns nil if there is no batch that is full or has at least minBytes.
 func (l *lane) takeBatch(minBytes int64) *request {
 	timeout := l.client.deliveryTimeout
 	for b := l.seal(minBytes); b != nil; b = l.seal(minBytes) {
@@ -171,7 +163,7 @@ func (l *lane) takeBatch(minBytes int64) *request {
 func (l *lane) seal(minBytes int64) *batch {
 	l.client.mu.Lock()
 	defer l.client.mu.Unlock()
-	if l.sealed == len(l.batches) || l.batches[l.sealed].size < minBytes {
+	if waiting := l.batches[l.sealed:]; len(waiting) == 0 || len(waiting) == 1 && waiting[0].size < minBytes {
 		return nil
 	}
 	l.sealed++

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -25,14 +26,16 @@ func TestClosingGivesEachRecordItsOutcomeAtTheLimitAndWaitsForNoHandler(t *testi
 		}
 	}
 	address, _ := script{
-		pb.Messages_Publish_FullMethodName: func(stream grpc.ServerStream) error {
+		pb.Messages_PublishBatch_FullMethodName: func(stream grpc.ServerStream) error {
 			sent <- struct{}{}
 			return untilCancelled(stream)
 		},
 		pb.Queues_Send_FullMethodName: func(grpc.ServerStream) error {
 			return refusal(codes.Unavailable, "OVERLOADED", "QUEUE_FULL", time.Hour)
 		},
-		pb.Messages_Consume_FullMethodName:     deliver(&pb.ConsumeResponse{Records: []*pb.ConsumedRecord{{}}}),
+		pb.Messages_ConsumeStream_FullMethodName: deliver(&pb.ConsumeStreamResponse{
+			Assigned: []*pb.PartitionAssignment{{Id: 1}}, Deliveries: []*pb.PartitionDelivery{delivery(1, 0, 0, 1)},
+		}),
 		pb.Queues_ReceiveStream_FullMethodName: deliver(&pb.ReceiveResponse{Messages: []*pb.QueueMessage{{}}}),
 	}.serve(t, "127.0.0.1:0")
 	client, warnings := open(t, Config{Server: address, CloseTimeout: time.Millisecond})
@@ -79,7 +82,7 @@ func TestClosingGivesEachRecordItsOutcomeAtTheLimitAndWaitsForNoHandler(t *testi
 }
 
 func TestALimitThatCutsNothingShortIsNoError(t *testing.T) {
-	address, _ := script{pb.Messages_Publish_FullMethodName: confirm}.serve(t, "127.0.0.1:0")
+	address, _ := script{pb.Messages_PublishBatch_FullMethodName: confirm}.serve(t, "127.0.0.1:0")
 	client, _ := open(t, Config{Server: address})
 	ctx, cancel := context.WithCancel(t.Context())
 	must(client.Publish(ctx, "t", Record{}))
@@ -93,9 +96,9 @@ func TestARenewedStreamIsOpenedAgainWithoutAWarning(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var streams atomic.Int32
-	address, _ := script{pb.Messages_Consume_FullMethodName: func(stream grpc.ServerStream) error {
-		var request pb.ConsumeRequest
-		if err := stream.RecvMsg(&request); err != nil || !request.AllowRenewal {
+	address, _ := script{pb.Messages_ConsumeStream_FullMethodName: func(stream grpc.ServerStream) error {
+		var request pb.ConsumeStreamRequest
+		if err := stream.RecvMsg(&request); err != nil || !request.Start.Consume.AllowRenewal {
 			t.Errorf("the request is %v, %v", &request, err)
 		}
 		if streams.Add(1) == 3 {
@@ -108,6 +111,19 @@ func TestARenewedStreamIsOpenedAgainWithoutAWarning(t *testing.T) {
 	if err := client.Consume(ctx, ConsumeConfig{Topics: []string{"t"}, Group: "g"}, nil); err != nil || len(warnings) > 0 {
 		t.Errorf("Consume returned %v after %d warnings", err, len(warnings))
 	}
+}
+
+func TestABrokerThatIsTooOldMustBeUpgraded(t *testing.T) {
+	unknown := func(grpc.ServerStream) error { return status.Error(codes.Unimplemented, "") }
+	client, _ := script{pb.Messages_PublishBatch_FullMethodName: unknown, pb.Messages_ConsumeStream_FullMethodName: unknown}.connect(t, Config{})
+	_, published := client.Publish(t.Context(), "t", Record{})
+	_, read := collect(client.Read(t.Context(), "t", ReadConfig{}))
+	for _, err := range []error{published, read, client.Consume(t.Context(), ConsumeConfig{Topics: []string{"t"}, Group: "g"}, nil)} {
+		if !hasCode(err, "UNSUPPORTED") || isRetryable(err) || !strings.Contains(err.Error(), "upgrade the brokers to 0.5.0 or later first") {
+			t.Errorf("got %v", err)
+		}
+	}
+	expectEqual(t, "not written", errors.Is(published, ErrNotWritten), true)
 }
 
 func TestAWaitForCreationIsLoggedEveryTenSecondsAndCanBeStopped(t *testing.T) {

@@ -57,6 +57,12 @@ func TestBackoffStaysInItsRange(t *testing.T) {
 	}
 }
 
+func TestALimitedBackoffStaysBelowItsLimit(t *testing.T) {
+	b := backoff{ceiling: maxBackoff}
+	b.limitNext(maxHurriedBackoff)
+	expectEqual(t, "it is short", b.next(nil) <= maxHurriedBackoff, true)
+}
+
 func TestPodFilesServeOnlyHTTPSAndTheTokenIsReadAgain(t *testing.T) {
 	for _, name := range []string{"CA_FILE", "TOKEN", "TOKEN_FILE", "CERT_FILE", "KEY_FILE"} {
 		t.Setenv("TIDEMILL_"+name, "")
@@ -92,12 +98,5 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 		if _, err := Connect(config); !hasCode(err, "INVALID_ARGUMENT") {
 			t.Errorf("%+v: %v", config, err)
 		}
-	}
-}
-
-func TestProgressNamesTheFirstUnprocessedOffsetOfEachPartition(t *testing.T) {
-	got := firstOffsets([]ConsumedRecord{{Topic: "a", Offset: 3}, {Topic: "b", Offset: 7}, {Topic: "a", Offset: 4}})
-	if len(got) != 2 || got[0].Offset != 3 || got[1].Offset != 7 {
-		t.Errorf("got %v", got)
 	}
 }

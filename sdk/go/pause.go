@@ -7,8 +7,8 @@ import (
 )
 
 // Pause keeps the client's present and future consumers in a group from starting a handler for these partitions, or for the
-// whole topic if none is named. Their records stay on the broker, and the other partitions continue, except with brokers before
-// 0.5.0. For each partition, the last call of Pause or Resume that covers it counts. Neither waits, so a handler can call them.
+// whole topic if none is named. Their records stay on the broker, and the other partitions continue.
+// For each partition, the last call of Pause or Resume that covers it counts. Neither waits, so a handler can call them.
 func (c *Client) Pause(group, topic string, partitions ...uint32) {
 	c.pauses.set(groupTopic{group, topic}, partitions, true)
 }

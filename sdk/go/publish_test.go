@@ -22,7 +22,6 @@ type publishing struct {
 	t        *testing.T
 	warnings logLines
 	batches  calls[pb.PublishBatchRequest]
-	plain    calls[pb.PublishRequest]
 	previous chan *pb.Publisher // Of each InitPublisher.
 	results  map[string]*Result // By key.
 }
@@ -31,12 +30,11 @@ type publishing struct {
 func startPublishing(t *testing.T, config Config, first uint32) *publishing {
 	t.Parallel()
 	p := &publishing{
-		t: t, batches: make(calls[pb.PublishBatchRequest], 100), plain: make(calls[pb.PublishRequest], 100),
+		t: t, batches: make(calls[pb.PublishBatchRequest], 100),
 		previous: make(chan *pb.Publisher, 100), results: map[string]*Result{},
 	}
 	p.Client, p.warnings = script{
 		pb.Messages_PublishBatch_FullMethodName: p.batches.serve,
-		pb.Messages_Publish_FullMethodName:      p.plain.serve,
 		pb.Messages_InitPublisher_FullMethodName: func(stream grpc.ServerStream) error {
 			var request pb.InitPublisherRequest
 			err := stream.RecvMsg(&request)
@@ -147,14 +145,24 @@ func TestRecordsAreEncodedAsTheStubsWouldDoIt(t *testing.T) {
 	}
 }
 
-func TestARequestHasAtLeastOneRecordAndKeepsItsLimits(t *testing.T) {
-	for size, want := range map[int64]int{2 * maxRequestBytes: 1, 1 << 20: 4, recordOverheadBytes: maxBatchRecords} {
+func TestARequestHasAtLeastOneRecordAndStaysBelowOneMebibyte(t *testing.T) {
+	for size, want := range map[int]int{2 << 20: 1, 256 << 10: 3, 100: 9924, 0: maxBatchRecords} {
 		var batches []*batch
-		for len(batches) < 2 {
-			batches = addItem(batches, 0, maxBatchRecords, &item{message: []byte{0}, size: size}, entry{})
+		for it := must((&Record{Value: make([]byte, size)}).item()); len(batches) < 2; {
+			batches = addItem(batches, 0, maxBatchRecords, &it, entry{})
 		}
-		expectEqual(t, "records in a request", len(batches[0].entries), want)
+		request := &pb.PublishBatchRequest{Topic: strings.Repeat("t", 255), Records: batches[0].encoded}
+		expectEqual(t, "records, and whether they fit", []any{len(batches[0].entries), proto.Size(request) < 1<<20}, []any{want, want > 1})
 	}
+}
+
+func TestASmallRequestThatIsFullDoesNotHoldUpTheNext(t *testing.T) {
+	p := startPublishing(t, Config{}, 0)
+	p.fly("a")
+	p.add("b", 1)
+	p.add("c", maxRequestBytes)
+	sequences := next(t, p.batches).request.Publisher.Sequence + next(t, p.batches).request.Publisher.Sequence
+	expectEqual(t, "the sum of the sequences", sequences, 1+2)
 }
 
 func TestFourLargeRequestsAreInFlightAndSmallOnesWait(t *testing.T) {
@@ -260,23 +268,6 @@ func TestOnlyTheRecordsThatHaveWaitedForTooLongExpire(t *testing.T) {
 	write(p.expect("c", 1, false), 1)
 	p.expectFailure("b", ErrNotWritten)
 	p.expectOffsets("c", 1)
-}
-
-func TestAnOlderBrokerGetsTheSameRequestsThroughPublish(t *testing.T) {
-	p := startPublishing(t, Config{}, 0)
-	for _, c := range p.fly("a", "b") {
-		c.respond <- status.Error(codes.Unimplemented, "")
-	}
-	for i, key := range []string{"a", "b", "c"} {
-		c := next(t, p.plain)
-		expectEqual(t, "keys and sequence", []any{keysOf(c.request.Records), c.request.Publisher.Sequence}, []any{key, uint32(i)})
-		if i == 0 {
-			p.add("c", minFurtherBytes)
-		}
-		c.respond <- &pb.PublishResponse{Results: []*pb.PublishResult{{Offset: int64(i)}}, Publisher: &pb.Publisher{Sequence: uint32(i + 1)}}
-	}
-	p.expectOffsets("abc", 0, 1, 2)
-	expectEqual(t, "warnings and further batches", len(p.warnings)+len(p.batches), 0)
 }
 
 func TestAcceptingARecordAllocatesAlmostNothing(t *testing.T) {

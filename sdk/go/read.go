@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"slices"
-	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -16,7 +14,7 @@ type ReadConfig struct {
 	Start     Start
 	Partition *uint32 // The default is all partitions.
 	Offset    *int64  // The first offset to read. It requires Partition, and takes precedence over Start.
-	// UntilEnd stops where the partitions ended when reading began. It needs brokers of version 0.5.0.
+	// UntilEnd stops where the partitions ended when reading began.
 	UntilEnd bool
 
 	// OnGap is called for records that were deleted or lost before they were read. The default logs a warning.
@@ -83,9 +81,6 @@ func (r *reader) run() error {
 	defer context.AfterFunc(r.client.closing, cancel)()
 	for r.interruption() == nil {
 		err := r.readStream(ctx)
-		if errors.Is(err, errOlderBroker) {
-			err = r.readFromOlderBroker(ctx)
-		}
 		if err == nil || errors.Is(err, errLoopLeft) {
 			return err
 		}
@@ -196,67 +191,4 @@ func (r *reader) emitDelivery(partition topicPartition, delivery *pb.PartitionDe
 			return err
 		}
 	}
-}
-
-// readFromOlderBroker runs one stream of Consume, which delivers all partitions and has no end.
-func (r *reader) readFromOlderBroker(ctx context.Context) error {
-	if r.config.UntilEnd {
-		return &Error{Code: "UNSUPPORTED", Message: "UntilEnd needs brokers of version 0.5.0 or later"}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if err := r.checkPartition(ctx); err != nil {
-		return err
-	}
-	stream, err := r.client.messages.Consume(ctx, r.request())
-	if err != nil {
-		return err
-	}
-	if r.config.Start.at.GetLatest() {
-		// Consume does not report where it starts, and a later stream must not skip what arrives until then.
-		r.config.Start = Since(time.Now())
-	}
-	unwanted := func(partition uint32) bool { return r.config.Partition != nil && partition != *r.config.Partition }
-	for {
-		response, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		r.streams.backoff = backoff{}
-		if len(response.RecreatedTopics) > 0 {
-			clear(r.next)
-		}
-		for _, g := range response.Gaps {
-			r.next[g.Partition] = g.Gap.GetTo()
-		}
-		response.Gaps = slices.DeleteFunc(response.Gaps, func(g *pb.ConsumedGap) bool { return unwanted(g.Partition) })
-		response.Failures = slices.DeleteFunc(response.Failures, func(f *pb.ConsumeFailure) bool { return unwanted(f.Partition) })
-		r.notifier.response(response)
-		for _, record := range consumedRecords(response) {
-			if r.next[record.Partition] = max(r.next[record.Partition], record.Offset+1); unwanted(record.Partition) {
-				continue
-			}
-			if err := r.emit(record); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// checkPartition refuses a partition that does not exist, for which Consume would deliver nothing for ever.
-func (r *reader) checkPartition(ctx context.Context) error {
-	if r.config.Partition == nil {
-		return nil
-	}
-	response, err := pb.NewMetadataClient(r.client.conn).Describe(ctx, &pb.DescribeRequest{Topics: []string{r.topic}})
-	// Consume decides about a user who may not describe the topic, and about a topic that is missing.
-	if err != nil && convert(err).Code != "PERMISSION_DENIED" {
-		return err
-	}
-	for _, topic := range response.GetTopics() {
-		if count := len(topic.Partitions); !topic.Deleted && int64(*r.config.Partition) >= int64(count) {
-			return invalid("invalid Partition %d: topic %q has partitions 0 to %d", *r.config.Partition, r.topic, count-1)
-		}
-	}
-	return nil
 }

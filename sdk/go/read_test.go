@@ -2,14 +2,9 @@ package tidemill
 
 import (
 	"context"
-	"errors"
 	"io"
 	"iter"
-	"strings"
-	"sync/atomic"
 	"testing"
-
-	"google.golang.org/grpc"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -68,32 +63,5 @@ func TestAReaderEndsWithTheErrorOfItsContextOrClient(t *testing.T) {
 		}
 		cancel()
 		expectEqual(t, "items", got, []error{nil, want})
-	}
-}
-
-func TestAReaderOfAnOlderBrokerDropsOtherPartitionsAndHasNoEnd(t *testing.T) {
-	var streams atomic.Int32
-	client, _ := script{pb.Messages_Consume_FullMethodName: func(stream grpc.ServerStream) error {
-		var request pb.ConsumeRequest
-		if err := stream.RecvMsg(&request); err != nil {
-			return err
-		}
-		isFirst := streams.Add(1) == 1
-		expectEqual(t, "it starts at the end, or at a time",
-			[]bool{request.StartAt.GetLatest(), request.StartAt.GetTimestampMs() > 0}, []bool{isFirst, !isFirst})
-		if isFirst {
-			return errors.Join(stream.SendMsg(&pb.ConsumeResponse{Records: []*pb.ConsumedRecord{{Offset: 3}, {Partition: 1, Offset: 8}}}), broken)
-		}
-		resumed := offsets{}
-		for _, position := range request.Offsets {
-			resumed[position.Partition] = position.Offset
-		}
-		expectEqual(t, "the offsets of the second stream", resumed, offsets{0: 4, 1: 9})
-		return denied
-	}}.connect(t, Config{})
-	got, err := collect(client.Read(t.Context(), "t", ReadConfig{Start: Latest(), Partition: new(uint32(1))}))
-	expectEqual(t, "offsets and refusal", []any{got, hasCode(err, "PERMISSION_DENIED")}, []any{[]int64{8}, true})
-	if _, err := collect(client.Read(t.Context(), "t", ReadConfig{UntilEnd: true})); !hasCode(err, "UNSUPPORTED") || !strings.Contains(err.Error(), "0.5.0") {
-		t.Errorf("UntilEnd gave %v", err)
 	}
 }

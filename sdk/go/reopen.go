@@ -36,6 +36,15 @@ func (r *reopener) pause(ctx context.Context, err error) bool {
 	return true
 }
 
+// skipPause is like pause for a stream that has worked, and is opened again at once.
+func (r *reopener) skipPause(ctx context.Context, err error) {
+	r.backoff = backoff{}
+	if !isRenewal(err) {
+		r.client.log.WarnContext(ctx, "retrying: "+r.what, "error", err)
+		r.client.counters.reconnects.Add(1)
+	}
+}
+
 // wait logs err and waits for the next backoff. It returns false if ctx ends first.
 func (r *reopener) wait(ctx context.Context, err error) bool {
 	if !r.awaits(err) {

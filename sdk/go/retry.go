@@ -32,6 +32,9 @@ func (b *backoff) next(err error) time.Duration {
 	return delay
 }
 
+// limitNext keeps the next delay below limit, unless the broker asks for more.
+func (b *backoff) limitNext(limit time.Duration) { b.ceiling = min(b.ceiling, limit/2) }
+
 // sleep returns false if ctx ends first.
 func sleep(ctx context.Context, delay time.Duration) bool {
 	select {

@@ -60,7 +60,7 @@ func serveStreams(t *testing.T, s script) <-chan *brokerStream {
 func (s *brokerStream) assign(partitions ...uint32) {
 	response := &pb.ConsumeStreamResponse{}
 	for _, index := range partitions {
-		response.Assigned = append(response.Assigned, &pb.PartitionAssignment{Id: 100 + uint64(index), Topic: "t", Partition: index})
+		response.Assigned = append(response.Assigned, &pb.PartitionAssignment{Id: 100 + uint64(index), Topic: "t", Partition: index, Grant: []byte{byte(index)}})
 	}
 	s.responses <- response
 }
@@ -142,6 +142,7 @@ type consuming struct {
 }
 
 type handlerCall struct {
+	ctx       context.Context
 	partition uint32
 	offsets   []int64
 	result    chan error
@@ -155,7 +156,7 @@ func startConsuming(t *testing.T, config ConsumeConfig) *consuming {
 	c.streams = serveStreams(t, s)
 	c.Client, c.warnings = s.connect(t, Config{})
 	handle := func(ctx context.Context, records []ConsumedRecord) error {
-		own := handlerCall{partition: records[0].Partition, result: make(chan error, 1)}
+		own := handlerCall{ctx: ctx, partition: records[0].Partition, result: make(chan error, 1)}
 		for _, record := range records {
 			own.offsets = append(own.offsets, record.Offset)
 		}

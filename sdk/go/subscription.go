@@ -22,8 +22,8 @@ func lostPartition(err error) bool {
 	return errors.Is(err, errPartitionMoves) || hasCode(err, "FENCED_MEMBER", "UNKNOWN_MEMBER")
 }
 
-// subscription is one Consume stream, which is read while the handler runs. Transformations use it, and so do the consumers of
-// brokers before 0.5.0.
+// subscription is one Consume stream, which is read while the handler runs. Transformations use it, because only
+// Consume has the tokens that a transaction commits.
 type subscription struct {
 	*consumer
 	caller      context.Context
@@ -31,12 +31,11 @@ type subscription struct {
 	close       func()
 	responses   chan *pb.ConsumeResponse
 	revocations atomic.Int32 // Responses with a revocation that are received and not yet committed.
-	changed     signal       // A revocation has arrived, or a partition may have been resumed.
 }
 
 // subscribe opens a stream. The caller must call each, which closes it.
 func (c *consumer) subscribe(ctx context.Context) *subscription {
-	s := &subscription{consumer: c, responses: make(chan *pb.ConsumeResponse, maxQueuedResponses), changed: newSignal()}
+	s := &subscription{consumer: c, responses: make(chan *pb.ConsumeResponse, maxQueuedResponses)}
 	active, interrupt := context.WithCancelCause(s.detached)
 	unlink := context.AfterFunc(ctx, func() { interrupt(errStopping) })
 	// The stream outlives ctx, because only a member can commit.
@@ -49,9 +48,6 @@ func (c *consumer) subscribe(ctx context.Context) *subscription {
 func (s *subscription) read(ctx context.Context) error {
 	request := s.request()
 	request.ReportRevocations = true
-	if s.config.AtMostOnce {
-		request.MaxRecords = 1
-	}
 	stream, err := s.client.messages.Consume(ctx, request)
 	if err != nil {
 		return err
@@ -63,7 +59,6 @@ func (s *subscription) read(ctx context.Context) error {
 		}
 		if len(response.Revoked) > 0 {
 			s.revocations.Add(1)
-			s.changed.raise()
 		}
 		select {
 		case s.responses <- response:
@@ -113,14 +108,7 @@ func (s *subscription) each(process func(*pb.ConsumeResponse) error) (err error)
 
 // attempt tries once to process a list, and returns how many records it has processed. After a failure, it waits for the backoff.
 func (s *subscription) attempt(list []ConsumedRecord, history *failureHistory) (int, error) {
-	given := list
-	if s.config.DeadLetterTopic != "" {
-		given = deepCopy(list)
-	}
-	next, err := s.call(given, history)
-	if next == stepDeadLetter {
-		next, err = s.publishDeadLetter(list[0], &history.record)
-	}
+	next, err := s.call(s.detached, list, history)
 	switch next {
 	case stepAdvance:
 		return len(list), nil
@@ -143,5 +131,3 @@ func consumedRecords(response *pb.ConsumeResponse) []ConsumedRecord {
 	}
 	return records
 }
-
-func (r *ConsumedRecord) partition() topicPartition { return topicPartition{r.Topic, r.Partition} }

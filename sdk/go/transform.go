@@ -18,16 +18,16 @@ type Output struct {
 // Transform reads, transforms and writes exactly once: it commits the outputs and the group's offsets in one transaction.
 // The function may be called again for a record whose transaction did not commit, so it should have no other effects.
 // Its failures are treated as in [Client.Consume]. An output without a traceparent gets that of its input.
-// WaitForCreation also applies to the topics of the outputs. Concurrency, batches, dead letters and AtMostOnce are invalid here,
-// and [Client.Pause] has no effect.
+// WaitForCreation also applies to the topics of the outputs. Concurrency, batches, dead letters, AtMostOnce and CancelOnLoss
+// are invalid here, and [Client.Pause] has no effect.
 //
 // Each running instance needs its own transactionalID, and should keep it across restarts. Transform fails with
 // PRODUCER_FENCED when another instance takes the ID over. When ctx ends, it completes a commit that has begun and returns nil.
 func (c *Client) Transform(
 	ctx context.Context, transactionalID string, config ConsumeConfig, transform func(context.Context, ConsumedRecord) ([]Output, error),
 ) error {
-	if config.Concurrency != 0 || config.DeadLetterTopic != "" || config.MaxAttempts != 0 || config.AtMostOnce {
-		return invalid("invalid Concurrency, DeadLetterTopic, MaxAttempts or AtMostOnce: Transform does not accept them")
+	if config.Concurrency != 0 || config.DeadLetterTopic != "" || config.MaxAttempts != 0 || config.AtMostOnce || config.CancelOnLoss {
+		return invalid("invalid Concurrency, DeadLetterTopic, MaxAttempts, AtMostOnce or CancelOnLoss: Transform does not accept them")
 	}
 	if err := config.validate(false); err != nil {
 		return err

@@ -29,15 +29,20 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		if err != nil {
 			return stepStop, err
 		}
-		if len(list) == 0 || a.interrupted.Load() || d.running.Err() != nil || d.config.AtMostOnce && !d.commitFirst(a) {
+		if len(list) == 0 || !d.awaitConfirmation(a) || d.config.AtMostOnce && !d.commitFirst(a) {
 			return stepAdvance, nil
 		}
-		next, err := d.call(list, &a.history)
+		next, err := d.call(a.ctx, list, &a.history)
+		if next == stepAsk && !a.resumable {
+			next, a.history.record.givenUp = stepDeadLetter, true
+		}
 		if next == stepStop {
 			d.stop() // The other runners need not wait for the report.
 		}
 		if err != nil {
-			d.reportFailure(a, next, err)
+			d.reportFailedCall(a, list, next, err)
+		} else if next == stepAdvance {
+			a.markSucceeded()
 		}
 		if next == stepRetry && d.retriesFirst {
 			d.awaitRetry(a, a.history.record.backoff.next(err))
@@ -54,6 +59,20 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 	}
 }
 
+// awaitConfirmation waits while another member may have the partition. It returns false if no call may start.
+func (d *dispatcher) awaitConfirmation(a *assignment) bool {
+	for !a.interrupted.Load() && d.running.Err() == nil {
+		if d.member.isConfirmed() {
+			return true
+		}
+		select {
+		case <-a.changed:
+		case <-d.running.Done():
+		}
+	}
+	return false
+}
+
 // awaitRetry waits for a backoff, or until no call may follow it. It keeps the only runner, so no other record comes between the attempts.
 func (d *dispatcher) awaitRetry(a *assignment, delay time.Duration) {
 	for due := time.After(delay); !a.interrupted.Load(); {
@@ -67,28 +86,43 @@ func (d *dispatcher) awaitRetry(a *assignment, delay time.Duration) {
 	}
 }
 
-// commitFirst commits the decoded records before they are handled. It returns false if the assignment ends without the confirmation.
+// commitFirst commits the decoded records before they are handled. It returns false if the assignment is lost first.
 func (d *dispatcher) commitFirst(a *assignment) bool {
 	end := a.backlog.decodedUntil
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	a.markProcessed(end)
 	a.reportProgress()
-	a.session.commitNow = true
-	for a.committed < end && !a.ended {
+	d.member.commitNow = true
+	d.awaitingCommit++
+	d.advanceStop()
+	for !a.ended && (a.committed < end || !d.member.isConfirmed()) {
 		d.mu.Unlock()
 		<-a.changed
 		d.mu.Lock()
 	}
-	return a.committed >= end && d.detached.Err() == nil
+	d.awaitingCommit--
+	d.advanceStop()
+	// A stream that is not resumable can end just after its commit, and the records would then be lost needlessly.
+	return (!a.ended || !a.resumable && a.committed >= end) && d.detached.Err() == nil
 }
 
-func (d *dispatcher) reportFailure(a *assignment, next step, err error) {
+func (d *dispatcher) reportFailedCall(a *assignment, list []ConsumedRecord, next step, err error) {
+	var record *pb.FailedRecord
+	if isRejection(err) {
+		a.markSucceeded()
+	} else if len(list) == 1 {
+		record = &pb.FailedRecord{Offset: list[0].Offset, Calls: 1}
+	}
+	d.reportFailure(a, next, err, record)
+}
+
+func (d *dispatcher) reportFailure(a *assignment, next step, err error, record *pb.FailedRecord) {
 	text := errorText(err)
 	a.markProcessed(a.backlog.position())
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a.reportFailure(text, next == stepRetry)
+	a.reportFailure(text, next, record)
 }
 
 // endTurn takes the step that a turn has ended with, and frees the partition unless that step is a dead letter.
@@ -100,37 +134,34 @@ func (d *dispatcher) endTurn(a *assignment, next step, err error) {
 	a.reportProgress()
 	switch {
 	case next == stepDeadLetter && !a.ended:
-		d.goroutines.Go(func() { d.runDeadLetter(a) })
+		d.startDeadLetter(a)
 		return
-	case next == stepRetry:
-		failed := &a.history.record
-		a.retryAt = time.Now().Add(failed.backoff.next(err))
-		if failed.failures >= backOffFrom && !a.interrupted.Load() {
-			a.hold(pb.PartitionAction_PARTITION_ACTION_BACK_OFF)
-		}
+	case next == stepRetry || next == stepAsk:
+		a.retryAt = time.Now().Add(a.history.record.backoff.next(err))
 	case next == stepStop && d.stopErr == nil:
 		d.stopErr = err
 		d.stop()
-	case next == stepAbandon:
+	case next == stepAbandon && d.detached.Err() != nil:
 		d.stop()
 	}
 	delete(d.busy, a.partition)
 	d.schedule(a)
-	if successor := d.session.byPartition[a.partition]; successor != nil && successor != a {
+	if successor := d.member.byPartition[a.partition]; successor != nil && successor != a {
 		d.schedule(successor)
 	}
-	if d.running.Err() != nil {
-		d.session.wake.raise() // The sender waits for the last turn.
-	}
+	d.advanceStop()
 }
 
-// runDeadLetter continues a turn without occupying a runner.
-func (d *dispatcher) runDeadLetter(a *assignment) {
-	next, err := d.publishDeadLetter(a.backlog.records[0], &a.history.record)
-	if err != nil {
-		d.reportFailure(a, next, err)
-	} else {
-		a.backlog.drop(1)
-	}
-	d.endTurn(a, next, err)
+// startDeadLetter occupies the partition like a turn, but no runner. It needs the mutex.
+func (d *dispatcher) startDeadLetter(a *assignment) {
+	d.busy[a.partition] = a
+	d.goroutines.Go(func() {
+		next, err := d.publishDeadLetter(a.backlog.records[0], &a.history.record)
+		if err != nil {
+			d.reportFailure(a, next, err, nil)
+		} else {
+			a.backlog.drop(1)
+		}
+		d.endTurn(a, next, err)
+	})
 }

@@ -6,11 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	tidemill "tidemill.dev/sdk/go"
 )
+
+const crashExitCode = 42
 
 var failures atomic.Int64
 
@@ -40,7 +44,7 @@ func consumeConfig(args *arguments) tidemill.ConsumeConfig {
 	config := tidemill.ConsumeConfig{
 		Topics: args.Topics, Pattern: args.Pattern, Group: args.Group, WaitForCreation: args.WaitForCreation, OnGap: emitGap,
 		Concurrency: args.Concurrency, BatchSize: args.BatchSize, DeadLetterTopic: args.DeadLetterTopic, MaxAttempts: args.MaxAttempts,
-		AtMostOnce: args.AtMostOnce, Name: args.Name, Instance: args.Instance,
+		AtMostOnce: args.AtMostOnce, Name: args.Name, Instance: args.Instance, CancelOnLoss: args.CancelOnLoss,
 	}
 	if args.BatchWaitMs != nil {
 		if config.BatchWait = milliseconds(*args.BatchWaitMs); config.BatchWait == 0 {
@@ -67,13 +71,30 @@ func consume(ctx context.Context, client *tidemill.Client, args *arguments) erro
 		}()
 	}
 	var running atomic.Int64
-	handle := func(_ context.Context, records []tidemill.ConsumedRecord) error {
+	var wasSlow atomic.Bool
+	handle := func(ctx context.Context, records []tidemill.ConsumedRecord) error {
 		count := running.Add(1)
 		defer running.Add(-1)
 		if args.ReportStarts {
 			emit("started", placeFields(records[0]), fields{"running": count})
 		}
-		time.Sleep(milliseconds(args.HandlerMs))
+		delay := milliseconds(args.HandlerMs)
+		if containsValue(records, args.SlowValue) && !wasSlow.Swap(true) {
+			delay = milliseconds(args.SlowMs)
+		}
+		if !args.CancelOnLoss {
+			time.Sleep(delay)
+		} else if !sleep(ctx, delay) {
+			emit("cancelled", placeFields(records[0]))
+			return context.Cause(ctx)
+		}
+		if containsValue(records, args.CrashValue) {
+			os.Exit(crashExitCode)
+		}
+		if first := records[0]; args.FailFile != "" && exists(args.FailFile) {
+			emit("failed", valueFields(first.Key, first.Value, first.Headers), placeFields(first))
+			return errors.New("the handler fails while the file exists")
+		}
 		for _, r := range records {
 			if err := failIfAsked(args, valueFields(r.Key, r.Value, r.Headers), placeFields(r)); err != nil {
 				return err
@@ -93,6 +114,27 @@ func consume(ctx context.Context, client *tidemill.Client, args *arguments) erro
 	return client.Consume(ctx, consumeConfig(args), func(ctx context.Context, r tidemill.ConsumedRecord) error {
 		return handle(ctx, []tidemill.ConsumedRecord{r})
 	})
+}
+
+func containsValue(records []tidemill.ConsumedRecord, value *string) bool {
+	return value != nil && slices.ContainsFunc(records, func(r tidemill.ConsumedRecord) bool {
+		return valueFields(r.Key, r.Value, r.Headers)["value"] == *value
+	})
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, delay time.Duration) bool {
+	select {
+	case <-time.After(delay):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func runCommand(client *tidemill.Client, group, line string) error {
@@ -158,9 +200,7 @@ func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
 	return client.Work(ctx, workConfig(args), func(ctx context.Context, d tidemill.Delivery) error {
 		value, place := valueFields(d.Key, d.Body, d.Headers), fields{"id": d.ID, "deliveries": d.Deliveries}
 		emit("started", value, place)
-		select {
-		case <-time.After(milliseconds(args.HandlerMs)):
-		case <-ctx.Done():
+		if !sleep(ctx, milliseconds(args.HandlerMs)) {
 			emit("cancelled", value, place)
 			return context.Cause(ctx)
 		}

@@ -53,6 +53,12 @@ type arguments struct {
 	FailText                *string `json:"fail_text"`
 	SinceMs                 *int64  `json:"since_ms"`
 	UntilEnd                bool    `json:"until_end"`
+
+	CancelOnLoss bool    `json:"cancel_on_loss"`
+	SlowValue    *string `json:"slow_value"`
+	SlowMs       int64   `json:"slow_ms"`
+	FailFile     string  `json:"fail_file"`
+	CrashValue   *string `json:"crash_value"`
 }
 
 type fields map[string]any

@@ -254,6 +254,7 @@ type SubscribeRequest struct {
 	//	*SubscribeRequest_Join
 	//	*SubscribeRequest_Heartbeat
 	//	*SubscribeRequest_Leave
+	//	*SubscribeRequest_Resume
 	Request isSubscribeRequest_Request `protobuf_oneof:"request"`
 	// Read from the request that joins or resumes. If true and the stream breaks, the member is removed after 2 seconds instead of
 	// its session timeout, unless it reconnects or sends a heartbeat first. It has no effect on static members, or when the
@@ -327,6 +328,15 @@ func (x *SubscribeRequest) GetLeave() *LeaveGroupRequest {
 	return nil
 }
 
+func (x *SubscribeRequest) GetResume() *JoinGroupRequest {
+	if x != nil {
+		if x, ok := x.Request.(*SubscribeRequest_Resume); ok {
+			return x.Resume
+		}
+	}
+	return nil
+}
+
 func (x *SubscribeRequest) GetLeaveOnDisconnect() bool {
 	if x != nil {
 		return x.LeaveOnDisconnect
@@ -353,11 +363,20 @@ type SubscribeRequest_Leave struct {
 	Leave *LeaveGroupRequest `protobuf:"bytes,3,opt,name=leave,proto3,oneof"`
 }
 
+type SubscribeRequest_Resume struct {
+	// As the first request: continues the membership that has this `member` and `resume_key`, with all its partitions and under a new
+	// epoch. Requests with an earlier epoch are then refused, and commit numbers start again. `attempt` must be higher than that of
+	// the join and of every earlier resumption. Fails with UNKNOWN_MEMBER if there is no such membership. Since 0.6.0.
+	Resume *JoinGroupRequest `protobuf:"bytes,5,opt,name=resume,proto3,oneof"`
+}
+
 func (*SubscribeRequest_Join) isSubscribeRequest_Request() {}
 
 func (*SubscribeRequest_Heartbeat) isSubscribeRequest_Request() {}
 
 func (*SubscribeRequest_Leave) isSubscribeRequest_Request() {}
+
+func (*SubscribeRequest_Resume) isSubscribeRequest_Request() {}
 
 type SubscribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -427,7 +446,10 @@ type JoinGroupRequest struct {
 	Client string `protobuf:"bytes,9,opt,name=client,proto3" json:"client,omitempty"`
 	// The member's zone, at most 253 bytes. The group prefers to assign it partitions whose owners are in that zone. Empty means
 	// unknown. Brokers before 0.5.0 ignore this field.
-	Zone          string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
+	// A random number with which another stream can resume this membership. 0: it cannot be resumed. Brokers before 0.6.0 ignore
+	// this field.
+	ResumeKey     uint64 `protobuf:"varint,11,opt,name=resume_key,json=resumeKey,proto3" json:"resume_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,6 +554,13 @@ func (x *JoinGroupRequest) GetZone() string {
 	return ""
 }
 
+func (x *JoinGroupRequest) GetResumeKey() uint64 {
+	if x != nil {
+		return x.ResumeKey
+	}
+	return 0
+}
+
 // A member's partitions. Read only the assigned ones. To give up a revoking partition, stop reading it, commit what was
 // processed, then send a heartbeat with this revision and without that partition in `owned`.
 type GroupAssignment struct {
@@ -555,7 +584,9 @@ type GroupAssignment struct {
 	// The member is removed if it takes longer than this to give up a partition.
 	RebalanceTimeoutMs uint32 `protobuf:"varint,9,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
 	// The group's configured start for partitions without a committed offset, if it has one.
-	StartAt       *StartAt `protobuf:"bytes,10,opt,name=start_at,json=startAt,proto3" json:"start_at,omitempty"`
+	StartAt *StartAt `protobuf:"bytes,10,opt,name=start_at,json=startAt,proto3" json:"start_at,omitempty"`
+	// The assigned partitions in which earlier members have crashed. The coordinator forgets them when it moves.
+	Crashes       []*PartitionCrashes `protobuf:"bytes,11,rep,name=crashes,proto3" json:"crashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,6 +691,95 @@ func (x *GroupAssignment) GetStartAt() *StartAt {
 	return nil
 }
 
+func (x *GroupAssignment) GetCrashes() []*PartitionCrashes {
+	if x != nil {
+		return x.Crashes
+	}
+	return nil
+}
+
+// The members that have crashed at one offset of a partition.
+type PartitionCrashes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic's id.
+	TopicId uint64 `protobuf:"varint,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The first offset that they had not processed.
+	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// How many had other unprocessed records too.
+	Shared uint32 `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
+	// How many had only one record.
+	Isolated      uint32 `protobuf:"varint,5,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionCrashes) Reset() {
+	*x = PartitionCrashes{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionCrashes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionCrashes) ProtoMessage() {}
+
+func (x *PartitionCrashes) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionCrashes.ProtoReflect.Descriptor instead.
+func (*PartitionCrashes) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PartitionCrashes) GetTopicId() uint64 {
+	if x != nil {
+		return x.TopicId
+	}
+	return 0
+}
+
+func (x *PartitionCrashes) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PartitionCrashes) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *PartitionCrashes) GetShared() uint32 {
+	if x != nil {
+		return x.Shared
+	}
+	return 0
+}
+
+func (x *PartitionCrashes) GetIsolated() uint32 {
+	if x != nil {
+		return x.Isolated
+	}
+	return 0
+}
+
 type AssignedPartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the topic.
@@ -676,7 +796,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[7]
+	mi := &file_tidemill_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +808,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[7]
+	mi := &file_tidemill_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +821,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -746,7 +866,7 @@ type StartAt struct {
 
 func (x *StartAt) Reset() {
 	*x = StartAt{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	mi := &file_tidemill_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +878,7 @@ func (x *StartAt) String() string {
 func (*StartAt) ProtoMessage() {}
 
 func (x *StartAt) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	mi := &file_tidemill_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +891,7 @@ func (x *StartAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartAt.ProtoReflect.Descriptor instead.
 func (*StartAt) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StartAt) GetAt() isStartAt_At {
@@ -858,7 +978,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +990,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1003,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HeartbeatRequest) GetGroup() string {
@@ -956,7 +1076,7 @@ type HandlerReport struct {
 
 func (x *HandlerReport) Reset() {
 	*x = HandlerReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1088,7 @@ func (x *HandlerReport) String() string {
 func (*HandlerReport) ProtoMessage() {}
 
 func (x *HandlerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1101,7 @@ func (x *HandlerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandlerReport.ProtoReflect.Descriptor instead.
 func (*HandlerReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HandlerReport) GetFailures() *HandlerFailures {
@@ -1015,7 +1135,7 @@ type PartitionReport struct {
 
 func (x *PartitionReport) Reset() {
 	*x = PartitionReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1147,7 @@ func (x *PartitionReport) String() string {
 func (*PartitionReport) ProtoMessage() {}
 
 func (x *PartitionReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1160,7 @@ func (x *PartitionReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReport.ProtoReflect.Descriptor instead.
 func (*PartitionReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PartitionReport) GetTopicId() uint64 {
@@ -1081,7 +1201,7 @@ type OwnedPartitions struct {
 
 func (x *OwnedPartitions) Reset() {
 	*x = OwnedPartitions{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1213,7 @@ func (x *OwnedPartitions) String() string {
 func (*OwnedPartitions) ProtoMessage() {}
 
 func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1226,7 @@ func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnedPartitions.ProtoReflect.Descriptor instead.
 func (*OwnedPartitions) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OwnedPartitions) GetPartitions() []*GroupPartition {
@@ -1130,7 +1250,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1262,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1275,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1188,14 +1308,19 @@ type LeaveGroupRequest struct {
 	// The latest member epoch that the member received.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// For a static member that will return: its partitions wait until its session times out.
-	ComesBack     bool `protobuf:"varint,4,opt,name=comes_back,json=comesBack,proto3" json:"comes_back,omitempty"`
+	ComesBack bool `protobuf:"varint,4,opt,name=comes_back,json=comesBack,proto3" json:"comes_back,omitempty"`
+	// For a member that may be resumed: it keeps all its partitions for this long, up to 3 600 000 ms, and then leaves. Its epoch ends
+	// at once. 0: it leaves now. Brokers before 0.6.0 ignore this field and the next.
+	HoldMs uint32 `protobuf:"varint,5,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	// With `hold_ms`: where the member has crashed unless it is resumed, as counts of 0 or 1. At most 10 000.
+	Crashes       []*PartitionCrashes `protobuf:"bytes,6,rep,name=crashes,proto3" json:"crashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaveGroupRequest) Reset() {
 	*x = LeaveGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1332,7 @@ func (x *LeaveGroupRequest) String() string {
 func (*LeaveGroupRequest) ProtoMessage() {}
 
 func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1345,7 @@ func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupRequest.ProtoReflect.Descriptor instead.
 func (*LeaveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaveGroupRequest) GetGroup() string {
@@ -1251,6 +1376,20 @@ func (x *LeaveGroupRequest) GetComesBack() bool {
 	return false
 }
 
+func (x *LeaveGroupRequest) GetHoldMs() uint32 {
+	if x != nil {
+		return x.HoldMs
+	}
+	return 0
+}
+
+func (x *LeaveGroupRequest) GetCrashes() []*PartitionCrashes {
+	if x != nil {
+		return x.Crashes
+	}
+	return nil
+}
+
 type LeaveGroupResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1259,7 +1398,7 @@ type LeaveGroupResponse struct {
 
 func (x *LeaveGroupResponse) Reset() {
 	*x = LeaveGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1410,7 @@ func (x *LeaveGroupResponse) String() string {
 func (*LeaveGroupResponse) ProtoMessage() {}
 
 func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1423,7 @@ func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupResponse.ProtoReflect.Descriptor instead.
 func (*LeaveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 type CommitOffsetsRequest struct {
@@ -1306,7 +1445,7 @@ type CommitOffsetsRequest struct {
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1457,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1470,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -1389,7 +1528,7 @@ type OffsetToCommit struct {
 
 func (x *OffsetToCommit) Reset() {
 	*x = OffsetToCommit{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1540,7 @@ func (x *OffsetToCommit) String() string {
 func (*OffsetToCommit) ProtoMessage() {}
 
 func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1553,7 @@ func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetToCommit.ProtoReflect.Descriptor instead.
 func (*OffsetToCommit) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OffsetToCommit) GetTopic() string {
@@ -1469,7 +1608,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1620,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1633,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CommitOffsetsResponse) GetResults() []*CommittedResult {
@@ -1520,7 +1659,7 @@ type CommittedResult struct {
 
 func (x *CommittedResult) Reset() {
 	*x = CommittedResult{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1671,7 @@ func (x *CommittedResult) String() string {
 func (*CommittedResult) ProtoMessage() {}
 
 func (x *CommittedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1684,7 @@ func (x *CommittedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedResult.ProtoReflect.Descriptor instead.
 func (*CommittedResult) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CommittedResult) GetTopic() string {
@@ -1595,7 +1734,7 @@ type FetchOffsetsRequest struct {
 
 func (x *FetchOffsetsRequest) Reset() {
 	*x = FetchOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1746,7 @@ func (x *FetchOffsetsRequest) String() string {
 func (*FetchOffsetsRequest) ProtoMessage() {}
 
 func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1759,7 @@ func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchOffsetsRequest) GetGroup() string {
@@ -1668,7 +1807,7 @@ type FetchOffsetsResponse struct {
 
 func (x *FetchOffsetsResponse) Reset() {
 	*x = FetchOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1819,7 @@ func (x *FetchOffsetsResponse) String() string {
 func (*FetchOffsetsResponse) ProtoMessage() {}
 
 func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1832,7 @@ func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FetchOffsetsResponse) GetOffsets() []*CommittedOffset {
@@ -1727,7 +1866,7 @@ type CommittedOffset struct {
 
 func (x *CommittedOffset) Reset() {
 	*x = CommittedOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1878,7 @@ func (x *CommittedOffset) String() string {
 func (*CommittedOffset) ProtoMessage() {}
 
 func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1891,7 @@ func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedOffset.ProtoReflect.Descriptor instead.
 func (*CommittedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CommittedOffset) GetTopic() string {
@@ -1819,7 +1958,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1970,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1983,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 type ListGroupsResponse struct {
@@ -1859,7 +1998,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +2010,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +2023,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -1925,7 +2064,7 @@ type GroupSummary struct {
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2076,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2089,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GroupSummary) GetName() string {
@@ -2019,7 +2158,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2170,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2183,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -2070,7 +2209,7 @@ type DescribeGroupResponse struct {
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2221,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2234,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DescribeGroupResponse) GetSummary() *GroupSummary {
@@ -2139,7 +2278,7 @@ type GroupClaim struct {
 
 func (x *GroupClaim) Reset() {
 	*x = GroupClaim{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2290,7 @@ func (x *GroupClaim) String() string {
 func (*GroupClaim) ProtoMessage() {}
 
 func (x *GroupClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2303,7 @@ func (x *GroupClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClaim.ProtoReflect.Descriptor instead.
 func (*GroupClaim) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GroupClaim) GetUid() string {
@@ -2195,7 +2334,7 @@ type GroupDeclaration struct {
 
 func (x *GroupDeclaration) Reset() {
 	*x = GroupDeclaration{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2346,7 @@ func (x *GroupDeclaration) String() string {
 func (*GroupDeclaration) ProtoMessage() {}
 
 func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2359,7 @@ func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeclaration.ProtoReflect.Descriptor instead.
 func (*GroupDeclaration) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GroupDeclaration) GetClaim() *GroupClaim {
@@ -2258,7 +2397,7 @@ type GroupReset struct {
 
 func (x *GroupReset) Reset() {
 	*x = GroupReset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2409,7 @@ func (x *GroupReset) String() string {
 func (*GroupReset) ProtoMessage() {}
 
 func (x *GroupReset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2422,7 @@ func (x *GroupReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReset.ProtoReflect.Descriptor instead.
 func (*GroupReset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GroupReset) GetId() string {
@@ -2337,7 +2476,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2488,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2501,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GroupMember) GetId() string {
@@ -2478,7 +2617,7 @@ type GroupOffset struct {
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2629,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2642,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GroupOffset) GetTopic() string {
@@ -2619,14 +2758,16 @@ type ResetOffsetsRequest struct {
 	// Makes this a declared reset, which runs once per id. The id is stored with the offsets.
 	Once *ResetOnce `protobuf:"bytes,11,opt,name=once,proto3" json:"once,omitempty"`
 	// Remove the members first; they rejoin at the new offsets. If false, the group must be empty.
-	Evict         bool `protobuf:"varint,12,opt,name=evict,proto3" json:"evict,omitempty"`
+	Evict bool `protobuf:"varint,12,opt,name=evict,proto3" json:"evict,omitempty"`
+	// Leave a partition as it is if the reset would move it forward. Brokers before 0.6.0 ignore this field.
+	RewindOnly    bool `protobuf:"varint,13,opt,name=rewind_only,json=rewindOnly,proto3" json:"rewind_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2779,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2792,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -2757,6 +2898,13 @@ func (x *ResetOffsetsRequest) GetEvict() bool {
 	return false
 }
 
+func (x *ResetOffsetsRequest) GetRewindOnly() bool {
+	if x != nil {
+		return x.RewindOnly
+	}
+	return false
+}
+
 type isResetOffsetsRequest_To interface {
 	isResetOffsetsRequest_To()
 }
@@ -2815,7 +2963,7 @@ type ResetOnce struct {
 
 func (x *ResetOnce) Reset() {
 	*x = ResetOnce{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2975,7 @@ func (x *ResetOnce) String() string {
 func (*ResetOnce) ProtoMessage() {}
 
 func (x *ResetOnce) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2988,7 @@ func (x *ResetOnce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOnce.ProtoReflect.Descriptor instead.
 func (*ResetOnce) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResetOnce) GetId() string {
@@ -2867,7 +3015,7 @@ type ExactOffsets struct {
 
 func (x *ExactOffsets) Reset() {
 	*x = ExactOffsets{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +3027,7 @@ func (x *ExactOffsets) String() string {
 func (*ExactOffsets) ProtoMessage() {}
 
 func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +3040,7 @@ func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExactOffsets.ProtoReflect.Descriptor instead.
 func (*ExactOffsets) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExactOffsets) GetOffsets() []*OffsetToCommit {
@@ -2916,7 +3064,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +3076,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +3089,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -2981,7 +3129,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3141,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3154,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OffsetChange) GetTopic() string {
@@ -3047,7 +3195,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3207,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3220,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -3090,7 +3238,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3250,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3263,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 type GroupConfig struct {
@@ -3145,7 +3293,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3305,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3318,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GroupConfig) GetMode() string {
@@ -3250,7 +3398,7 @@ type StaticAssignment struct {
 
 func (x *StaticAssignment) Reset() {
 	*x = StaticAssignment{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3410,7 @@ func (x *StaticAssignment) String() string {
 func (*StaticAssignment) ProtoMessage() {}
 
 func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3423,7 @@ func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaticAssignment.ProtoReflect.Descriptor instead.
 func (*StaticAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StaticAssignment) GetInstance() string {
@@ -3313,7 +3461,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3325,7 +3473,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3338,7 +3486,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConfigureGroupRequest) GetGroup() string {
@@ -3372,7 +3520,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3532,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3545,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ConfigureGroupResponse) GetVersion() uint64 {
@@ -3417,7 +3565,7 @@ type GetGroupConfigRequest struct {
 
 func (x *GetGroupConfigRequest) Reset() {
 	*x = GetGroupConfigRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3577,7 @@ func (x *GetGroupConfigRequest) String() string {
 func (*GetGroupConfigRequest) ProtoMessage() {}
 
 func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3590,7 @@ func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetGroupConfigRequest) GetGroup() string {
@@ -3464,7 +3612,7 @@ type GetGroupConfigResponse struct {
 
 func (x *GetGroupConfigResponse) Reset() {
 	*x = GetGroupConfigResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3624,7 @@ func (x *GetGroupConfigResponse) String() string {
 func (*GetGroupConfigResponse) ProtoMessage() {}
 
 func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3637,7 @@ func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetGroupConfigResponse) GetConfig() *GroupConfig {
@@ -3525,7 +3673,7 @@ type DeclareGroupRequest struct {
 
 func (x *DeclareGroupRequest) Reset() {
 	*x = DeclareGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3685,7 @@ func (x *DeclareGroupRequest) String() string {
 func (*DeclareGroupRequest) ProtoMessage() {}
 
 func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3698,7 @@ func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeclareGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeclareGroupRequest) GetGroup() string {
@@ -3600,7 +3748,7 @@ type DeclareGroupResponse struct {
 
 func (x *DeclareGroupResponse) Reset() {
 	*x = DeclareGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3760,7 @@ func (x *DeclareGroupResponse) String() string {
 func (*DeclareGroupResponse) ProtoMessage() {}
 
 func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3773,7 @@ func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeclareGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeclareGroupResponse) GetChanged() bool {
@@ -3656,7 +3804,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3668,7 +3816,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3681,7 +3829,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReleaseGroupRequest) GetGroup() string {
@@ -3717,7 +3865,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3877,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3890,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReleaseGroupResponse) GetDone() ReleaseDone {
@@ -3773,17 +3921,18 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"@\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x18\n" +
-	"\apattern\x18\x02 \x01(\tR\apattern\"\xf9\x01\n" +
+	"\apattern\x18\x02 \x01(\tR\apattern\"\xb2\x02\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x04join\x18\x01 \x01(\v2\x1d.tidemill.v1.JoinGroupRequestH\x00R\x04join\x12=\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1d.tidemill.v1.HeartbeatRequestH\x00R\theartbeat\x126\n" +
-	"\x05leave\x18\x03 \x01(\v2\x1e.tidemill.v1.LeaveGroupRequestH\x00R\x05leave\x12.\n" +
+	"\x05leave\x18\x03 \x01(\v2\x1e.tidemill.v1.LeaveGroupRequestH\x00R\x05leave\x127\n" +
+	"\x06resume\x18\x05 \x01(\v2\x1d.tidemill.v1.JoinGroupRequestH\x00R\x06resume\x12.\n" +
 	"\x13leave_on_disconnect\x18\x04 \x01(\bR\x11leaveOnDisconnectB\t\n" +
 	"\arequest\"Q\n" +
 	"\x11SubscribeResponse\x12<\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\v2\x1c.tidemill.v1.GroupAssignmentR\n" +
-	"assignment\"\xe3\x02\n" +
+	"assignment\"\x82\x03\n" +
 	"\x10JoinGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12 \n" +
@@ -3795,7 +3944,9 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x14rebalance_timeout_ms\x18\b \x01(\rR\x12rebalanceTimeoutMs\x12\x16\n" +
 	"\x06client\x18\t \x01(\tR\x06client\x12\x12\n" +
 	"\x04zone\x18\n" +
-	" \x01(\tR\x04zone\"\xae\x03\n" +
+	" \x01(\tR\x04zone\x12\x1d\n" +
+	"\n" +
+	"resume_key\x18\v \x01(\x04R\tresumeKey\"\xe7\x03\n" +
 	"\x0fGroupAssignment\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x14\n" +
@@ -3807,7 +3958,14 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x12session_timeout_ms\x18\b \x01(\rR\x10sessionTimeoutMs\x120\n" +
 	"\x14rebalance_timeout_ms\x18\t \x01(\rR\x12rebalanceTimeoutMs\x12/\n" +
 	"\bstart_at\x18\n" +
-	" \x01(\v2\x14.tidemill.v1.StartAtR\astartAt\"x\n" +
+	" \x01(\v2\x14.tidemill.v1.StartAtR\astartAt\x127\n" +
+	"\acrashes\x18\v \x03(\v2\x1d.tidemill.v1.PartitionCrashesR\acrashes\"\x97\x01\n" +
+	"\x10PartitionCrashes\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06shared\x18\x04 \x01(\rR\x06shared\x12\x1a\n" +
+	"\bisolated\x18\x05 \x01(\rR\bisolated\"x\n" +
 	"\x11AssignedPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1c\n" +
@@ -3844,13 +4002,15 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x0eGroupPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x19\n" +
-	"\btopic_id\x18\x03 \x01(\x04R\atopicId\"v\n" +
+	"\btopic_id\x18\x03 \x01(\x04R\atopicId\"\xc8\x01\n" +
 	"\x11LeaveGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
-	"comes_back\x18\x04 \x01(\bR\tcomesBack\"\x14\n" +
+	"comes_back\x18\x04 \x01(\bR\tcomesBack\x12\x17\n" +
+	"\ahold_ms\x18\x05 \x01(\rR\x06holdMs\x127\n" +
+	"\acrashes\x18\x06 \x03(\v2\x1d.tidemill.v1.PartitionCrashesR\acrashes\"\x14\n" +
 	"\x12LeaveGroupResponse\"\xa9\x01\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
@@ -3955,7 +4115,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"stalled_ms\x18\v \x01(\x04H\x00R\tstalledMs\x88\x01\x01\x128\n" +
 	"\bfailures\x18\f \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x16\n" +
 	"\x06paused\x18\r \x01(\bR\x06pausedB\r\n" +
-	"\v_stalled_ms\"\x89\x03\n" +
+	"\v_stalled_ms\"\xaa\x03\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1e\n" +
@@ -3971,7 +4131,9 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\aexecute\x18\n" +
 	" \x01(\bR\aexecute\x12*\n" +
 	"\x04once\x18\v \x01(\v2\x16.tidemill.v1.ResetOnceR\x04once\x12\x14\n" +
-	"\x05evict\x18\f \x01(\bR\x05evictB\x04\n" +
+	"\x05evict\x18\f \x01(\bR\x05evict\x12\x1f\n" +
+	"\vrewind_only\x18\r \x01(\bR\n" +
+	"rewindOnlyB\x04\n" +
 	"\x02to\"+\n" +
 	"\tResetOnce\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x0e\n" +
@@ -4077,7 +4239,7 @@ func file_tidemill_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_tidemill_v1_group_proto_goTypes = []any{
 	(ReleaseDone)(0),                // 0: tidemill.v1.ReleaseDone
 	(*FindCoordinatorRequest)(nil),  // 1: tidemill.v1.FindCoordinatorRequest
@@ -4087,137 +4249,141 @@ var file_tidemill_v1_group_proto_goTypes = []any{
 	(*SubscribeResponse)(nil),       // 5: tidemill.v1.SubscribeResponse
 	(*JoinGroupRequest)(nil),        // 6: tidemill.v1.JoinGroupRequest
 	(*GroupAssignment)(nil),         // 7: tidemill.v1.GroupAssignment
-	(*AssignedPartition)(nil),       // 8: tidemill.v1.AssignedPartition
-	(*StartAt)(nil),                 // 9: tidemill.v1.StartAt
-	(*HeartbeatRequest)(nil),        // 10: tidemill.v1.HeartbeatRequest
-	(*HandlerReport)(nil),           // 11: tidemill.v1.HandlerReport
-	(*PartitionReport)(nil),         // 12: tidemill.v1.PartitionReport
-	(*OwnedPartitions)(nil),         // 13: tidemill.v1.OwnedPartitions
-	(*GroupPartition)(nil),          // 14: tidemill.v1.GroupPartition
-	(*LeaveGroupRequest)(nil),       // 15: tidemill.v1.LeaveGroupRequest
-	(*LeaveGroupResponse)(nil),      // 16: tidemill.v1.LeaveGroupResponse
-	(*CommitOffsetsRequest)(nil),    // 17: tidemill.v1.CommitOffsetsRequest
-	(*OffsetToCommit)(nil),          // 18: tidemill.v1.OffsetToCommit
-	(*CommitOffsetsResponse)(nil),   // 19: tidemill.v1.CommitOffsetsResponse
-	(*CommittedResult)(nil),         // 20: tidemill.v1.CommittedResult
-	(*FetchOffsetsRequest)(nil),     // 21: tidemill.v1.FetchOffsetsRequest
-	(*FetchOffsetsResponse)(nil),    // 22: tidemill.v1.FetchOffsetsResponse
-	(*CommittedOffset)(nil),         // 23: tidemill.v1.CommittedOffset
-	(*ListGroupsRequest)(nil),       // 24: tidemill.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),      // 25: tidemill.v1.ListGroupsResponse
-	(*GroupSummary)(nil),            // 26: tidemill.v1.GroupSummary
-	(*DescribeGroupRequest)(nil),    // 27: tidemill.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),   // 28: tidemill.v1.DescribeGroupResponse
-	(*GroupClaim)(nil),              // 29: tidemill.v1.GroupClaim
-	(*GroupDeclaration)(nil),        // 30: tidemill.v1.GroupDeclaration
-	(*GroupReset)(nil),              // 31: tidemill.v1.GroupReset
-	(*GroupMember)(nil),             // 32: tidemill.v1.GroupMember
-	(*GroupOffset)(nil),             // 33: tidemill.v1.GroupOffset
-	(*ResetOffsetsRequest)(nil),     // 34: tidemill.v1.ResetOffsetsRequest
-	(*ResetOnce)(nil),               // 35: tidemill.v1.ResetOnce
-	(*ExactOffsets)(nil),            // 36: tidemill.v1.ExactOffsets
-	(*ResetOffsetsResponse)(nil),    // 37: tidemill.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),            // 38: tidemill.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),      // 39: tidemill.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),     // 40: tidemill.v1.DeleteGroupResponse
-	(*GroupConfig)(nil),             // 41: tidemill.v1.GroupConfig
-	(*StaticAssignment)(nil),        // 42: tidemill.v1.StaticAssignment
-	(*ConfigureGroupRequest)(nil),   // 43: tidemill.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),  // 44: tidemill.v1.ConfigureGroupResponse
-	(*GetGroupConfigRequest)(nil),   // 45: tidemill.v1.GetGroupConfigRequest
-	(*GetGroupConfigResponse)(nil),  // 46: tidemill.v1.GetGroupConfigResponse
-	(*DeclareGroupRequest)(nil),     // 47: tidemill.v1.DeclareGroupRequest
-	(*DeclareGroupResponse)(nil),    // 48: tidemill.v1.DeclareGroupResponse
-	(*ReleaseGroupRequest)(nil),     // 49: tidemill.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),    // 50: tidemill.v1.ReleaseGroupResponse
-	nil,                             // 51: tidemill.v1.GroupConfig.SettingsEntry
-	(*HandlerFailures)(nil),         // 52: tidemill.v1.HandlerFailures
-	(*Error)(nil),                   // 53: tidemill.v1.Error
+	(*PartitionCrashes)(nil),        // 8: tidemill.v1.PartitionCrashes
+	(*AssignedPartition)(nil),       // 9: tidemill.v1.AssignedPartition
+	(*StartAt)(nil),                 // 10: tidemill.v1.StartAt
+	(*HeartbeatRequest)(nil),        // 11: tidemill.v1.HeartbeatRequest
+	(*HandlerReport)(nil),           // 12: tidemill.v1.HandlerReport
+	(*PartitionReport)(nil),         // 13: tidemill.v1.PartitionReport
+	(*OwnedPartitions)(nil),         // 14: tidemill.v1.OwnedPartitions
+	(*GroupPartition)(nil),          // 15: tidemill.v1.GroupPartition
+	(*LeaveGroupRequest)(nil),       // 16: tidemill.v1.LeaveGroupRequest
+	(*LeaveGroupResponse)(nil),      // 17: tidemill.v1.LeaveGroupResponse
+	(*CommitOffsetsRequest)(nil),    // 18: tidemill.v1.CommitOffsetsRequest
+	(*OffsetToCommit)(nil),          // 19: tidemill.v1.OffsetToCommit
+	(*CommitOffsetsResponse)(nil),   // 20: tidemill.v1.CommitOffsetsResponse
+	(*CommittedResult)(nil),         // 21: tidemill.v1.CommittedResult
+	(*FetchOffsetsRequest)(nil),     // 22: tidemill.v1.FetchOffsetsRequest
+	(*FetchOffsetsResponse)(nil),    // 23: tidemill.v1.FetchOffsetsResponse
+	(*CommittedOffset)(nil),         // 24: tidemill.v1.CommittedOffset
+	(*ListGroupsRequest)(nil),       // 25: tidemill.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),      // 26: tidemill.v1.ListGroupsResponse
+	(*GroupSummary)(nil),            // 27: tidemill.v1.GroupSummary
+	(*DescribeGroupRequest)(nil),    // 28: tidemill.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),   // 29: tidemill.v1.DescribeGroupResponse
+	(*GroupClaim)(nil),              // 30: tidemill.v1.GroupClaim
+	(*GroupDeclaration)(nil),        // 31: tidemill.v1.GroupDeclaration
+	(*GroupReset)(nil),              // 32: tidemill.v1.GroupReset
+	(*GroupMember)(nil),             // 33: tidemill.v1.GroupMember
+	(*GroupOffset)(nil),             // 34: tidemill.v1.GroupOffset
+	(*ResetOffsetsRequest)(nil),     // 35: tidemill.v1.ResetOffsetsRequest
+	(*ResetOnce)(nil),               // 36: tidemill.v1.ResetOnce
+	(*ExactOffsets)(nil),            // 37: tidemill.v1.ExactOffsets
+	(*ResetOffsetsResponse)(nil),    // 38: tidemill.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),            // 39: tidemill.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),      // 40: tidemill.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),     // 41: tidemill.v1.DeleteGroupResponse
+	(*GroupConfig)(nil),             // 42: tidemill.v1.GroupConfig
+	(*StaticAssignment)(nil),        // 43: tidemill.v1.StaticAssignment
+	(*ConfigureGroupRequest)(nil),   // 44: tidemill.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),  // 45: tidemill.v1.ConfigureGroupResponse
+	(*GetGroupConfigRequest)(nil),   // 46: tidemill.v1.GetGroupConfigRequest
+	(*GetGroupConfigResponse)(nil),  // 47: tidemill.v1.GetGroupConfigResponse
+	(*DeclareGroupRequest)(nil),     // 48: tidemill.v1.DeclareGroupRequest
+	(*DeclareGroupResponse)(nil),    // 49: tidemill.v1.DeclareGroupResponse
+	(*ReleaseGroupRequest)(nil),     // 50: tidemill.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),    // 51: tidemill.v1.ReleaseGroupResponse
+	nil,                             // 52: tidemill.v1.GroupConfig.SettingsEntry
+	(*HandlerFailures)(nil),         // 53: tidemill.v1.HandlerFailures
+	(*Error)(nil),                   // 54: tidemill.v1.Error
 }
 var file_tidemill_v1_group_proto_depIdxs = []int32{
 	6,  // 0: tidemill.v1.SubscribeRequest.join:type_name -> tidemill.v1.JoinGroupRequest
-	10, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
-	15, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
-	7,  // 3: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
-	3,  // 4: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
-	8,  // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
-	8,  // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
-	9,  // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
-	13, // 8: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
-	3,  // 9: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
-	11, // 10: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
-	52, // 11: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
-	12, // 12: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
-	52, // 13: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
-	14, // 14: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
-	18, // 15: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
-	20, // 16: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
-	53, // 17: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
-	14, // 18: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
-	23, // 19: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
-	53, // 20: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
-	26, // 21: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
-	29, // 22: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
-	26, // 23: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
-	32, // 24: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
-	33, // 25: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
-	30, // 26: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
-	29, // 27: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
-	31, // 28: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
-	3,  // 29: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
-	8,  // 30: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
-	8,  // 31: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
-	8,  // 32: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
-	52, // 33: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
-	52, // 34: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
-	36, // 35: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
-	35, // 36: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
-	18, // 37: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
-	38, // 38: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
-	42, // 39: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
-	9,  // 40: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
-	51, // 41: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
-	41, // 42: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	41, // 43: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
-	29, // 44: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
-	41, // 45: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	0,  // 46: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
-	29, // 47: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
-	1,  // 48: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
-	4,  // 49: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
-	6,  // 50: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
-	10, // 51: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
-	15, // 52: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
-	17, // 53: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
-	21, // 54: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
-	24, // 55: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
-	27, // 56: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
-	34, // 57: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
-	39, // 58: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
-	43, // 59: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
-	45, // 60: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
-	47, // 61: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
-	49, // 62: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
-	2,  // 63: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
-	5,  // 64: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
-	7,  // 65: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
-	7,  // 66: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
-	16, // 67: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
-	19, // 68: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
-	22, // 69: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
-	25, // 70: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
-	28, // 71: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
-	37, // 72: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
-	40, // 73: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
-	44, // 74: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
-	46, // 75: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
-	48, // 76: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
-	50, // 77: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
-	63, // [63:78] is the sub-list for method output_type
-	48, // [48:63] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	11, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
+	16, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
+	6,  // 3: tidemill.v1.SubscribeRequest.resume:type_name -> tidemill.v1.JoinGroupRequest
+	7,  // 4: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
+	3,  // 5: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
+	9,  // 6: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
+	9,  // 7: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
+	10, // 8: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
+	8,  // 9: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
+	14, // 10: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
+	3,  // 11: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
+	12, // 12: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
+	53, // 13: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
+	13, // 14: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
+	53, // 15: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
+	15, // 16: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
+	8,  // 17: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
+	19, // 18: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
+	21, // 19: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
+	54, // 20: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
+	15, // 21: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
+	24, // 22: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
+	54, // 23: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
+	27, // 24: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
+	30, // 25: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
+	27, // 26: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
+	33, // 27: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
+	34, // 28: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
+	31, // 29: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
+	30, // 30: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
+	32, // 31: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
+	3,  // 32: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
+	9,  // 33: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
+	9,  // 34: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
+	9,  // 35: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
+	53, // 36: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
+	53, // 37: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
+	37, // 38: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
+	36, // 39: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
+	19, // 40: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
+	39, // 41: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
+	43, // 42: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
+	10, // 43: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
+	52, // 44: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
+	42, // 45: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	42, // 46: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
+	30, // 47: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
+	42, // 48: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	0,  // 49: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
+	30, // 50: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
+	1,  // 51: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
+	4,  // 52: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
+	6,  // 53: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
+	11, // 54: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
+	16, // 55: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
+	18, // 56: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
+	22, // 57: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
+	25, // 58: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
+	28, // 59: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
+	35, // 60: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
+	40, // 61: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
+	44, // 62: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
+	46, // 63: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
+	48, // 64: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
+	50, // 65: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
+	2,  // 66: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
+	5,  // 67: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
+	7,  // 68: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
+	7,  // 69: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
+	17, // 70: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
+	20, // 71: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
+	23, // 72: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
+	26, // 73: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
+	29, // 74: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
+	38, // 75: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
+	41, // 76: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
+	45, // 77: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
+	47, // 78: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
+	49, // 79: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
+	51, // 80: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
+	66, // [66:81] is the sub-list for method output_type
+	51, // [51:66] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_group_proto_init() }
@@ -4230,14 +4396,15 @@ func file_tidemill_v1_group_proto_init() {
 		(*SubscribeRequest_Join)(nil),
 		(*SubscribeRequest_Heartbeat)(nil),
 		(*SubscribeRequest_Leave)(nil),
+		(*SubscribeRequest_Resume)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[8].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[9].OneofWrappers = []any{
 		(*StartAt_Earliest)(nil),
 		(*StartAt_Latest)(nil),
 		(*StartAt_TimestampMs)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[32].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[33].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[33].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[34].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 		(*ResetOffsetsRequest_Offset)(nil),
@@ -4245,14 +4412,14 @@ func file_tidemill_v1_group_proto_init() {
 		(*ResetOffsetsRequest_Exact)(nil),
 		(*ResetOffsetsRequest_Remove)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[42].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[43].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_group_proto_rawDesc), len(file_tidemill_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

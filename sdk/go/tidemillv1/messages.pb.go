@@ -1688,9 +1688,15 @@ type ConsumeStreamStart struct {
 	// ISOLATION_READ_COMMITTED, that end is the last stable offset. Partitions and topics that are added later are not read.
 	UntilEnd bool `protobuf:"varint,5,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	// With `until_end`: the ends that an earlier stream has reported, to resume it. They replace those of the same partitions.
-	Ends          []*PartitionOffset `protobuf:"bytes,6,rep,name=ends,proto3" json:"ends,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ends []*PartitionOffset `protobuf:"bytes,6,rep,name=ends,proto3" json:"ends,omitempty"`
+	// With a group: asks for a membership that outlives this stream. The first response says in `resumable` whether the broker
+	// offers that. Brokers before 0.6.0 ignore this field, and so do clusters below feature level 19.
+	Resumption *Resumption `protobuf:"bytes,7,opt,name=resumption,proto3" json:"resumption,omitempty"`
+	// With `resumption`: the topic to which the broker copies a record that keeps ending the client's process, as PublishDeadLetter
+	// does. The record is then skipped. Empty: no record is skipped.
+	DeadLetterTopic string `protobuf:"bytes,8,opt,name=dead_letter_topic,json=deadLetterTopic,proto3" json:"dead_letter_topic,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ConsumeStreamStart) Reset() {
@@ -1765,6 +1771,168 @@ func (x *ConsumeStreamStart) GetEnds() []*PartitionOffset {
 	return nil
 }
 
+func (x *ConsumeStreamStart) GetResumption() *Resumption {
+	if x != nil {
+		return x.Resumption
+	}
+	return nil
+}
+
+func (x *ConsumeStreamStart) GetDeadLetterTopic() string {
+	if x != nil {
+		return x.DeadLetterTopic
+	}
+	return ""
+}
+
+// What a client keeps from one stream to the next. The member keeps its partitions, and its earlier stream ends. If the member is no
+// longer in the group, the stream joins as a new one.
+type Resumption struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The latest `resume_token`. Empty if there is none yet.
+	Token []byte `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// Counts the client's streams, from 1. A stream cannot replace one with a higher number.
+	Stream uint64 `protobuf:"varint,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	// With `token`: the assignments that are neither `lost` nor `released`, at most 10 000. They keep their ids, and are not announced
+	// again. Those that the member no longer has are reported as `lost` before the stream is first `confirmed`.
+	Assignments   []*ResumedAssignment `protobuf:"bytes,3,rep,name=assignments,proto3" json:"assignments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resumption) Reset() {
+	*x = Resumption{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resumption) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resumption) ProtoMessage() {}
+
+func (x *Resumption) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resumption.ProtoReflect.Descriptor instead.
+func (*Resumption) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Resumption) GetToken() []byte {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *Resumption) GetStream() uint64 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
+}
+
+func (x *Resumption) GetAssignments() []*ResumedAssignment {
+	if x != nil {
+		return x.Assignments
+	}
+	return nil
+}
+
+// An assignment of an earlier stream. It continues at `processed`, with no `rewinds`, pause or back-off.
+type ResumedAssignment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Its unchanged `grant`.
+	Grant []byte `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	// Everything before this offset is processed. Without progress, it is the assignment's `offset`.
+	Processed int64 `protobuf:"varint,3,opt,name=processed,proto3" json:"processed,omitempty"`
+	// The highest `next_offset` that was delivered, or else `processed`. A handler that is still running may report progress up to it.
+	Received int64 `protobuf:"varint,4,opt,name=received,proto3" json:"received,omitempty"`
+	// It was revoked, so the client must still release it, even if it has done so on the earlier stream.
+	Revoked       bool `protobuf:"varint,5,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumedAssignment) Reset() {
+	*x = ResumedAssignment{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumedAssignment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumedAssignment) ProtoMessage() {}
+
+func (x *ResumedAssignment) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumedAssignment.ProtoReflect.Descriptor instead.
+func (*ResumedAssignment) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ResumedAssignment) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ResumedAssignment) GetGrant() []byte {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *ResumedAssignment) GetProcessed() int64 {
+	if x != nil {
+		return x.Processed
+	}
+	return 0
+}
+
+func (x *ResumedAssignment) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
+func (x *ResumedAssignment) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
 // What the client reports about one assignment. The broker applies the fields in the order of their numbers.
 type PartitionUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1781,14 +1949,18 @@ type PartitionUpdate struct {
 	// With `failures`: the last one was at the first unprocessed record, so the partition waits for a retry.
 	Failing bool `protobuf:"varint,5,opt,name=failing,proto3" json:"failing,omitempty"`
 	// Changes whether the partition is delivered.
-	Action        PartitionAction `protobuf:"varint,6,opt,name=action,proto3,enum=tidemill.v1.PartitionAction" json:"action,omitempty"`
+	Action PartitionAction `protobuf:"varint,6,opt,name=action,proto3,enum=tidemill.v1.PartitionAction" json:"action,omitempty"`
+	// A call of the handler has returned or has rejected its record since the last update. That ends an outage.
+	Succeeded bool `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	// The calls that have failed for one record since the last update. It leaves out rejections and lists of several records.
+	Failed        *FailedRecord `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionUpdate) Reset() {
 	*x = PartitionUpdate{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1972,7 @@ func (x *PartitionUpdate) String() string {
 func (*PartitionUpdate) ProtoMessage() {}
 
 func (x *PartitionUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[22]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1985,7 @@ func (x *PartitionUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionUpdate.ProtoReflect.Descriptor instead.
 func (*PartitionUpdate) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PartitionUpdate) GetAssignment() uint64 {
@@ -1858,6 +2030,148 @@ func (x *PartitionUpdate) GetAction() PartitionAction {
 	return PartitionAction_PARTITION_ACTION_UNSPECIFIED
 }
 
+func (x *PartitionUpdate) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
+}
+
+func (x *PartitionUpdate) GetFailed() *FailedRecord {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+// A record for which the handler fails. The broker uses these reports to tell a bad record from an outage.
+type FailedRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The record's offset.
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The number of failed calls since the last update.
+	Calls uint32 `protobuf:"varint,2,opt,name=calls,proto3" json:"calls,omitempty"`
+	// The client would give the record up now, and waits for a RecordVerdict.
+	Exhausted     bool `protobuf:"varint,3,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedRecord) Reset() {
+	*x = FailedRecord{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedRecord) ProtoMessage() {}
+
+func (x *FailedRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedRecord.ProtoReflect.Descriptor instead.
+func (*FailedRecord) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *FailedRecord) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *FailedRecord) GetCalls() uint32 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *FailedRecord) GetExhausted() bool {
+	if x != nil {
+		return x.Exhausted
+	}
+	return false
+}
+
+// The response to an `exhausted` record.
+type RecordVerdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment.
+	Assignment uint64 `protobuf:"varint,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// The record's offset.
+	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	// True: make the record a dead letter. False: its failures may come from an outage, so retry it, and ask again if that fails.
+	GiveUp        bool `protobuf:"varint,3,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordVerdict) Reset() {
+	*x = RecordVerdict{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordVerdict) ProtoMessage() {}
+
+func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
+func (*RecordVerdict) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *RecordVerdict) GetAssignment() uint64 {
+	if x != nil {
+		return x.Assignment
+	}
+	return 0
+}
+
+func (x *RecordVerdict) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *RecordVerdict) GetGiveUp() bool {
+	if x != nil {
+		return x.GiveUp
+	}
+	return false
+}
+
 // Smaller than 3 MiB unless a single record or batch is larger. Apply the fields in the order of their numbers. Only `deliveries`
 // wait for the window. The first response comes as soon as the request is accepted, and may be empty.
 type ConsumeStreamResponse struct {
@@ -1876,14 +2190,25 @@ type ConsumeStreamResponse struct {
 	// Drop their records. Their uncommitted progress is repeated by the next member.
 	Lost []uint64 `protobuf:"varint,5,rep,packed,name=lost,proto3" json:"lost,omitempty"`
 	// As in ConsumeResponse.
-	Failures      []*ConsumeFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*ConsumeFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Only in the first response: the broker has accepted `resumption`. Only such a stream has the fields after this one.
+	Resumable bool `protobuf:"varint,7,opt,name=resumable,proto3" json:"resumable,omitempty"`
+	// Replaces the token for the next stream's Resumption. Empty: unchanged.
+	ResumeToken []byte `protobuf:"bytes,8,opt,name=resume_token,json=resumeToken,proto3" json:"resume_token,omitempty"`
+	// The group's coordinator has just confirmed the member, which happens about once a second. Start no handler before the first
+	// confirmation, or more than 5 seconds after the latest: another member may then have the partitions.
+	Confirmed bool `protobuf:"varint,9,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// Released assignments whose progress the broker no longer needs. The client can forget them.
+	Released []uint64 `protobuf:"varint,10,rep,packed,name=released,proto3" json:"released,omitempty"`
+	// One for each `exhausted` record, unless its assignment ends first.
+	Verdicts      []*RecordVerdict `protobuf:"bytes,11,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeStreamResponse) Reset() {
 	*x = ConsumeStreamResponse{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +2220,7 @@ func (x *ConsumeStreamResponse) String() string {
 func (*ConsumeStreamResponse) ProtoMessage() {}
 
 func (x *ConsumeStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[23]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +2233,7 @@ func (x *ConsumeStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStreamResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConsumeStreamResponse) GetAssigned() []*PartitionAssignment {
@@ -1953,10 +2278,45 @@ func (x *ConsumeStreamResponse) GetFailures() []*ConsumeFailure {
 	return nil
 }
 
+func (x *ConsumeStreamResponse) GetResumable() bool {
+	if x != nil {
+		return x.Resumable
+	}
+	return false
+}
+
+func (x *ConsumeStreamResponse) GetResumeToken() []byte {
+	if x != nil {
+		return x.ResumeToken
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *ConsumeStreamResponse) GetReleased() []uint64 {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetVerdicts() []*RecordVerdict {
+	if x != nil {
+		return x.Verdicts
+	}
+	return nil
+}
+
 // One period in which a stream reads a partition.
 type PartitionAssignment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the assignment within this stream. It is never 0, and is not reused.
+	// Identifies the assignment within this stream, and in those that resume it. It is never 0, and a stream does not reuse it.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Name of the topic.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1967,14 +2327,16 @@ type PartitionAssignment struct {
 	// With `until_end`: the offset before which reading ends.
 	End *int64 `protobuf:"varint,5,opt,name=end,proto3,oneof" json:"end,omitempty"`
 	// A warning: the topic was deleted and created again, so its offsets start over. It is set once for each such topic.
-	Recreated     bool `protobuf:"varint,6,opt,name=recreated,proto3" json:"recreated,omitempty"`
+	Recreated bool `protobuf:"varint,6,opt,name=recreated,proto3" json:"recreated,omitempty"`
+	// On a resumable stream: an opaque value for ResumedAssignment.
+	Grant         []byte `protobuf:"bytes,7,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionAssignment) Reset() {
 	*x = PartitionAssignment{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2348,7 @@ func (x *PartitionAssignment) String() string {
 func (*PartitionAssignment) ProtoMessage() {}
 
 func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[24]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2361,7 @@ func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAssignment.ProtoReflect.Descriptor instead.
 func (*PartitionAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartitionAssignment) GetId() uint64 {
@@ -2044,6 +2406,13 @@ func (x *PartitionAssignment) GetRecreated() bool {
 	return false
 }
 
+func (x *PartitionAssignment) GetGrant() []byte {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
 // The offsets from `offset` to before `next_offset` of one partition, with about 1 MiB at most unless a single record or batch is
 // larger. It has either `batches` or `records`, or neither if those offsets hold nothing for the client.
 type PartitionDelivery struct {
@@ -2062,14 +2431,17 @@ type PartitionDelivery struct {
 	// from `next_offset` on. There are no control batches, and with ISOLATION_READ_COMMITTED no aborted ones.
 	Batches []*FetchedBatch `protobuf:"bytes,6,rep,name=batches,proto3" json:"batches,omitempty"`
 	// Decoded records, with their offsets.
-	Records       []*Record `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	Records []*Record `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	// The member's process has crashed repeatedly, so the stream delivers nothing more until this is processed. Do not wait for a
+	// list to fill.
+	Isolated      bool `protobuf:"varint,8,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionDelivery) Reset() {
 	*x = PartitionDelivery{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2453,7 @@ func (x *PartitionDelivery) String() string {
 func (*PartitionDelivery) ProtoMessage() {}
 
 func (x *PartitionDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2466,7 @@ func (x *PartitionDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDelivery.ProtoReflect.Descriptor instead.
 func (*PartitionDelivery) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PartitionDelivery) GetAssignment() uint64 {
@@ -2146,6 +2518,13 @@ func (x *PartitionDelivery) GetRecords() []*Record {
 	return nil
 }
 
+func (x *PartitionDelivery) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
 // A position in an assigned partition.
 type AssignmentOffset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2159,7 +2538,7 @@ type AssignmentOffset struct {
 
 func (x *AssignmentOffset) Reset() {
 	*x = AssignmentOffset{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2550,7 @@ func (x *AssignmentOffset) String() string {
 func (*AssignmentOffset) ProtoMessage() {}
 
 func (x *AssignmentOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2563,7 @@ func (x *AssignmentOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentOffset.ProtoReflect.Descriptor instead.
 func (*AssignmentOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AssignmentOffset) GetAssignment() uint64 {
@@ -2222,7 +2601,7 @@ type PublishDeadLetterRequest struct {
 
 func (x *PublishDeadLetterRequest) Reset() {
 	*x = PublishDeadLetterRequest{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2613,7 @@ func (x *PublishDeadLetterRequest) String() string {
 func (*PublishDeadLetterRequest) ProtoMessage() {}
 
 func (x *PublishDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2626,7 @@ func (x *PublishDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*PublishDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PublishDeadLetterRequest) GetGroup() string {
@@ -2302,7 +2681,7 @@ type PublishDeadLetterResponse struct {
 
 func (x *PublishDeadLetterResponse) Reset() {
 	*x = PublishDeadLetterResponse{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2693,7 @@ func (x *PublishDeadLetterResponse) String() string {
 func (*PublishDeadLetterResponse) ProtoMessage() {}
 
 func (x *PublishDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2706,7 @@ func (x *PublishDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*PublishDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PublishDeadLetterResponse) GetGone() bool {
@@ -2466,7 +2845,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x05start\x18\x01 \x01(\v2\x1f.tidemill.v1.ConsumeStreamStartR\x05start\x126\n" +
 	"\aupdates\x18\x02 \x03(\v2\x1c.tidemill.v1.PartitionUpdateR\aupdates\x12\x1d\n" +
 	"\n" +
-	"commit_now\x18\x03 \x01(\bR\tcommitNow\"\x9a\x02\n" +
+	"commit_now\x18\x03 \x01(\bR\tcommitNow\"\xff\x02\n" +
 	"\x12ConsumeStreamStart\x125\n" +
 	"\aconsume\x18\x01 \x01(\v2\x1b.tidemill.v1.ConsumeRequestR\aconsume\x12!\n" +
 	"\fwindow_bytes\x18\x02 \x01(\rR\vwindowBytes\x12;\n" +
@@ -2475,7 +2854,22 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"partitions\x18\x04 \x03(\rR\n" +
 	"partitions\x12\x1b\n" +
 	"\tuntil_end\x18\x05 \x01(\bR\buntilEnd\x120\n" +
-	"\x04ends\x18\x06 \x03(\v2\x1c.tidemill.v1.PartitionOffsetR\x04ends\"\xe4\x01\n" +
+	"\x04ends\x18\x06 \x03(\v2\x1c.tidemill.v1.PartitionOffsetR\x04ends\x127\n" +
+	"\n" +
+	"resumption\x18\a \x01(\v2\x17.tidemill.v1.ResumptionR\n" +
+	"resumption\x12*\n" +
+	"\x11dead_letter_topic\x18\b \x01(\tR\x0fdeadLetterTopic\"|\n" +
+	"\n" +
+	"Resumption\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\fR\x05token\x12\x16\n" +
+	"\x06stream\x18\x02 \x01(\x04R\x06stream\x12@\n" +
+	"\vassignments\x18\x03 \x03(\v2\x1e.tidemill.v1.ResumedAssignmentR\vassignments\"\x8d\x01\n" +
+	"\x11ResumedAssignment\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05grant\x18\x02 \x01(\fR\x05grant\x12\x1c\n" +
+	"\tprocessed\x18\x03 \x01(\x03R\tprocessed\x12\x1a\n" +
+	"\breceived\x18\x04 \x01(\x03R\breceived\x12\x18\n" +
+	"\arevoked\x18\x05 \x01(\bR\arevoked\"\xb5\x02\n" +
 	"\x0fPartitionUpdate\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\x04R\n" +
@@ -2484,9 +2878,21 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\bfailures\x18\x03 \x01(\rR\bfailures\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x18\n" +
 	"\afailing\x18\x05 \x01(\bR\afailing\x124\n" +
-	"\x06action\x18\x06 \x01(\x0e2\x1c.tidemill.v1.PartitionActionR\x06actionB\f\n" +
+	"\x06action\x18\x06 \x01(\x0e2\x1c.tidemill.v1.PartitionActionR\x06action\x12\x1c\n" +
+	"\tsucceeded\x18\a \x01(\bR\tsucceeded\x121\n" +
+	"\x06failed\x18\b \x01(\v2\x19.tidemill.v1.FailedRecordR\x06failedB\f\n" +
 	"\n" +
-	"_processed\"\xb9\x02\n" +
+	"_processed\"Z\n" +
+	"\fFailedRecord\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x14\n" +
+	"\x05calls\x18\x02 \x01(\rR\x05calls\x12\x1c\n" +
+	"\texhausted\x18\x03 \x01(\bR\texhausted\"`\n" +
+	"\rRecordVerdict\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\x04R\n" +
+	"assignment\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x17\n" +
+	"\agive_up\x18\x03 \x01(\bR\x06giveUp\"\xec\x03\n" +
 	"\x15ConsumeStreamResponse\x12<\n" +
 	"\bassigned\x18\x01 \x03(\v2 .tidemill.v1.PartitionAssignmentR\bassigned\x12>\n" +
 	"\n" +
@@ -2495,15 +2901,22 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\tcommitted\x18\x03 \x03(\v2\x1d.tidemill.v1.AssignmentOffsetR\tcommitted\x12\x18\n" +
 	"\arevoked\x18\x04 \x03(\x04R\arevoked\x12\x12\n" +
 	"\x04lost\x18\x05 \x03(\x04R\x04lost\x127\n" +
-	"\bfailures\x18\x06 \x03(\v2\x1b.tidemill.v1.ConsumeFailureR\bfailures\"\xae\x01\n" +
+	"\bfailures\x18\x06 \x03(\v2\x1b.tidemill.v1.ConsumeFailureR\bfailures\x12\x1c\n" +
+	"\tresumable\x18\a \x01(\bR\tresumable\x12!\n" +
+	"\fresume_token\x18\b \x01(\fR\vresumeToken\x12\x1c\n" +
+	"\tconfirmed\x18\t \x01(\bR\tconfirmed\x12\x1a\n" +
+	"\breleased\x18\n" +
+	" \x03(\x04R\breleased\x126\n" +
+	"\bverdicts\x18\v \x03(\v2\x1a.tidemill.v1.RecordVerdictR\bverdicts\"\xc4\x01\n" +
 	"\x13PartitionAssignment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x15\n" +
 	"\x03end\x18\x05 \x01(\x03H\x00R\x03end\x88\x01\x01\x12\x1c\n" +
-	"\trecreated\x18\x06 \x01(\bR\trecreatedB\x06\n" +
-	"\x04_end\"\x8e\x02\n" +
+	"\trecreated\x18\x06 \x01(\bR\trecreated\x12\x14\n" +
+	"\x05grant\x18\a \x01(\fR\x05grantB\x06\n" +
+	"\x04_end\"\xaa\x02\n" +
 	"\x11PartitionDelivery\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\x04R\n" +
@@ -2514,7 +2927,8 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"nextOffset\x12\"\n" +
 	"\x03gap\x18\x05 \x01(\v2\x10.tidemill.v1.GapR\x03gap\x123\n" +
 	"\abatches\x18\x06 \x03(\v2\x19.tidemill.v1.FetchedBatchR\abatches\x12-\n" +
-	"\arecords\x18\a \x03(\v2\x13.tidemill.v1.RecordR\arecords\"J\n" +
+	"\arecords\x18\a \x03(\v2\x13.tidemill.v1.RecordR\arecords\x12\x1a\n" +
+	"\bisolated\x18\b \x01(\bR\bisolated\"J\n" +
 	"\x10AssignmentOffset\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\x04R\n" +
@@ -2559,7 +2973,7 @@ func file_tidemill_v1_messages_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_messages_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_tidemill_v1_messages_proto_goTypes = []any{
 	(PartitionAction)(0),              // 0: tidemill.v1.PartitionAction
 	(*InitPublisherRequest)(nil),      // 1: tidemill.v1.InitPublisherRequest
@@ -2584,91 +2998,99 @@ var file_tidemill_v1_messages_proto_goTypes = []any{
 	(*PublishedRun)(nil),              // 20: tidemill.v1.PublishedRun
 	(*ConsumeStreamRequest)(nil),      // 21: tidemill.v1.ConsumeStreamRequest
 	(*ConsumeStreamStart)(nil),        // 22: tidemill.v1.ConsumeStreamStart
-	(*PartitionUpdate)(nil),           // 23: tidemill.v1.PartitionUpdate
-	(*ConsumeStreamResponse)(nil),     // 24: tidemill.v1.ConsumeStreamResponse
-	(*PartitionAssignment)(nil),       // 25: tidemill.v1.PartitionAssignment
-	(*PartitionDelivery)(nil),         // 26: tidemill.v1.PartitionDelivery
-	(*AssignmentOffset)(nil),          // 27: tidemill.v1.AssignmentOffset
-	(*PublishDeadLetterRequest)(nil),  // 28: tidemill.v1.PublishDeadLetterRequest
-	(*PublishDeadLetterResponse)(nil), // 29: tidemill.v1.PublishDeadLetterResponse
-	nil,                               // 30: tidemill.v1.ConsumeFilter.HeadersEntry
-	(*Publisher)(nil),                 // 31: tidemill.v1.Publisher
-	(*Record)(nil),                    // 32: tidemill.v1.Record
-	(*Transaction)(nil),               // 33: tidemill.v1.Transaction
-	(*Error)(nil),                     // 34: tidemill.v1.Error
-	(*StartAt)(nil),                   // 35: tidemill.v1.StartAt
-	(Isolation)(0),                    // 36: tidemill.v1.Isolation
-	(*Header)(nil),                    // 37: tidemill.v1.Header
-	(*Gap)(nil),                       // 38: tidemill.v1.Gap
-	(Compression)(0),                  // 39: tidemill.v1.Compression
-	(*FetchedBatch)(nil),              // 40: tidemill.v1.FetchedBatch
+	(*Resumption)(nil),                // 23: tidemill.v1.Resumption
+	(*ResumedAssignment)(nil),         // 24: tidemill.v1.ResumedAssignment
+	(*PartitionUpdate)(nil),           // 25: tidemill.v1.PartitionUpdate
+	(*FailedRecord)(nil),              // 26: tidemill.v1.FailedRecord
+	(*RecordVerdict)(nil),             // 27: tidemill.v1.RecordVerdict
+	(*ConsumeStreamResponse)(nil),     // 28: tidemill.v1.ConsumeStreamResponse
+	(*PartitionAssignment)(nil),       // 29: tidemill.v1.PartitionAssignment
+	(*PartitionDelivery)(nil),         // 30: tidemill.v1.PartitionDelivery
+	(*AssignmentOffset)(nil),          // 31: tidemill.v1.AssignmentOffset
+	(*PublishDeadLetterRequest)(nil),  // 32: tidemill.v1.PublishDeadLetterRequest
+	(*PublishDeadLetterResponse)(nil), // 33: tidemill.v1.PublishDeadLetterResponse
+	nil,                               // 34: tidemill.v1.ConsumeFilter.HeadersEntry
+	(*Publisher)(nil),                 // 35: tidemill.v1.Publisher
+	(*Record)(nil),                    // 36: tidemill.v1.Record
+	(*Transaction)(nil),               // 37: tidemill.v1.Transaction
+	(*Error)(nil),                     // 38: tidemill.v1.Error
+	(*StartAt)(nil),                   // 39: tidemill.v1.StartAt
+	(Isolation)(0),                    // 40: tidemill.v1.Isolation
+	(*Header)(nil),                    // 41: tidemill.v1.Header
+	(*Gap)(nil),                       // 42: tidemill.v1.Gap
+	(Compression)(0),                  // 43: tidemill.v1.Compression
+	(*FetchedBatch)(nil),              // 44: tidemill.v1.FetchedBatch
 }
 var file_tidemill_v1_messages_proto_depIdxs = []int32{
-	31, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
-	31, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
-	32, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
-	33, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
-	31, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
+	35, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
+	35, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
+	36, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
+	37, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
+	35, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
 	5,  // 5: tidemill.v1.PublishResponse.results:type_name -> tidemill.v1.PublishResult
-	33, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
-	31, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
-	34, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
-	35, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
+	37, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
+	35, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
+	38, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
+	39, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
 	8,  // 10: tidemill.v1.ConsumeRequest.offsets:type_name -> tidemill.v1.PartitionOffset
-	36, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
+	40, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
 	7,  // 12: tidemill.v1.ConsumeRequest.filter:type_name -> tidemill.v1.ConsumeFilter
-	30, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
+	34, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
 	11, // 14: tidemill.v1.ConsumeResponse.records:type_name -> tidemill.v1.ConsumedRecord
 	12, // 15: tidemill.v1.ConsumeResponse.gaps:type_name -> tidemill.v1.ConsumedGap
 	10, // 16: tidemill.v1.ConsumeResponse.failures:type_name -> tidemill.v1.ConsumeFailure
 	8,  // 17: tidemill.v1.ConsumeResponse.positions:type_name -> tidemill.v1.PartitionOffset
 	8,  // 18: tidemill.v1.ConsumeResponse.revoked:type_name -> tidemill.v1.PartitionOffset
-	34, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
-	37, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
-	38, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
+	38, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
+	41, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
+	42, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
 	8,  // 22: tidemill.v1.CommitProgressRequest.pending:type_name -> tidemill.v1.PartitionOffset
 	16, // 23: tidemill.v1.CommitResponse.refused:type_name -> tidemill.v1.RefusedPartition
-	34, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
-	31, // 25: tidemill.v1.PublishBatchRequest.publisher:type_name -> tidemill.v1.Publisher
-	32, // 26: tidemill.v1.RecordList.records:type_name -> tidemill.v1.Record
+	38, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
+	35, // 25: tidemill.v1.PublishBatchRequest.publisher:type_name -> tidemill.v1.Publisher
+	36, // 26: tidemill.v1.RecordList.records:type_name -> tidemill.v1.Record
 	20, // 27: tidemill.v1.PublishBatchResponse.runs:type_name -> tidemill.v1.PublishedRun
-	31, // 28: tidemill.v1.PublishBatchResponse.publisher:type_name -> tidemill.v1.Publisher
-	34, // 29: tidemill.v1.PublishedRun.error:type_name -> tidemill.v1.Error
+	35, // 28: tidemill.v1.PublishBatchResponse.publisher:type_name -> tidemill.v1.Publisher
+	38, // 29: tidemill.v1.PublishedRun.error:type_name -> tidemill.v1.Error
 	22, // 30: tidemill.v1.ConsumeStreamRequest.start:type_name -> tidemill.v1.ConsumeStreamStart
-	23, // 31: tidemill.v1.ConsumeStreamRequest.updates:type_name -> tidemill.v1.PartitionUpdate
+	25, // 31: tidemill.v1.ConsumeStreamRequest.updates:type_name -> tidemill.v1.PartitionUpdate
 	6,  // 32: tidemill.v1.ConsumeStreamStart.consume:type_name -> tidemill.v1.ConsumeRequest
-	39, // 33: tidemill.v1.ConsumeStreamStart.batch_codecs:type_name -> tidemill.v1.Compression
+	43, // 33: tidemill.v1.ConsumeStreamStart.batch_codecs:type_name -> tidemill.v1.Compression
 	8,  // 34: tidemill.v1.ConsumeStreamStart.ends:type_name -> tidemill.v1.PartitionOffset
-	0,  // 35: tidemill.v1.PartitionUpdate.action:type_name -> tidemill.v1.PartitionAction
-	25, // 36: tidemill.v1.ConsumeStreamResponse.assigned:type_name -> tidemill.v1.PartitionAssignment
-	26, // 37: tidemill.v1.ConsumeStreamResponse.deliveries:type_name -> tidemill.v1.PartitionDelivery
-	27, // 38: tidemill.v1.ConsumeStreamResponse.committed:type_name -> tidemill.v1.AssignmentOffset
-	10, // 39: tidemill.v1.ConsumeStreamResponse.failures:type_name -> tidemill.v1.ConsumeFailure
-	38, // 40: tidemill.v1.PartitionDelivery.gap:type_name -> tidemill.v1.Gap
-	40, // 41: tidemill.v1.PartitionDelivery.batches:type_name -> tidemill.v1.FetchedBatch
-	32, // 42: tidemill.v1.PartitionDelivery.records:type_name -> tidemill.v1.Record
-	8,  // 43: tidemill.v1.PublishDeadLetterRequest.record:type_name -> tidemill.v1.PartitionOffset
-	3,  // 44: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
-	6,  // 45: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
-	13, // 46: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
-	14, // 47: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
-	1,  // 48: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
-	17, // 49: tidemill.v1.Messages.PublishBatch:input_type -> tidemill.v1.PublishBatchRequest
-	21, // 50: tidemill.v1.Messages.ConsumeStream:input_type -> tidemill.v1.ConsumeStreamRequest
-	28, // 51: tidemill.v1.Messages.PublishDeadLetter:input_type -> tidemill.v1.PublishDeadLetterRequest
-	4,  // 52: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
-	9,  // 53: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
-	15, // 54: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
-	15, // 55: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
-	2,  // 56: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
-	19, // 57: tidemill.v1.Messages.PublishBatch:output_type -> tidemill.v1.PublishBatchResponse
-	24, // 58: tidemill.v1.Messages.ConsumeStream:output_type -> tidemill.v1.ConsumeStreamResponse
-	29, // 59: tidemill.v1.Messages.PublishDeadLetter:output_type -> tidemill.v1.PublishDeadLetterResponse
-	52, // [52:60] is the sub-list for method output_type
-	44, // [44:52] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	23, // 35: tidemill.v1.ConsumeStreamStart.resumption:type_name -> tidemill.v1.Resumption
+	24, // 36: tidemill.v1.Resumption.assignments:type_name -> tidemill.v1.ResumedAssignment
+	0,  // 37: tidemill.v1.PartitionUpdate.action:type_name -> tidemill.v1.PartitionAction
+	26, // 38: tidemill.v1.PartitionUpdate.failed:type_name -> tidemill.v1.FailedRecord
+	29, // 39: tidemill.v1.ConsumeStreamResponse.assigned:type_name -> tidemill.v1.PartitionAssignment
+	30, // 40: tidemill.v1.ConsumeStreamResponse.deliveries:type_name -> tidemill.v1.PartitionDelivery
+	31, // 41: tidemill.v1.ConsumeStreamResponse.committed:type_name -> tidemill.v1.AssignmentOffset
+	10, // 42: tidemill.v1.ConsumeStreamResponse.failures:type_name -> tidemill.v1.ConsumeFailure
+	27, // 43: tidemill.v1.ConsumeStreamResponse.verdicts:type_name -> tidemill.v1.RecordVerdict
+	42, // 44: tidemill.v1.PartitionDelivery.gap:type_name -> tidemill.v1.Gap
+	44, // 45: tidemill.v1.PartitionDelivery.batches:type_name -> tidemill.v1.FetchedBatch
+	36, // 46: tidemill.v1.PartitionDelivery.records:type_name -> tidemill.v1.Record
+	8,  // 47: tidemill.v1.PublishDeadLetterRequest.record:type_name -> tidemill.v1.PartitionOffset
+	3,  // 48: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
+	6,  // 49: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
+	13, // 50: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
+	14, // 51: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
+	1,  // 52: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
+	17, // 53: tidemill.v1.Messages.PublishBatch:input_type -> tidemill.v1.PublishBatchRequest
+	21, // 54: tidemill.v1.Messages.ConsumeStream:input_type -> tidemill.v1.ConsumeStreamRequest
+	32, // 55: tidemill.v1.Messages.PublishDeadLetter:input_type -> tidemill.v1.PublishDeadLetterRequest
+	4,  // 56: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
+	9,  // 57: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
+	15, // 58: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
+	15, // 59: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
+	2,  // 60: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
+	19, // 61: tidemill.v1.Messages.PublishBatch:output_type -> tidemill.v1.PublishBatchResponse
+	28, // 62: tidemill.v1.Messages.ConsumeStream:output_type -> tidemill.v1.ConsumeStreamResponse
+	33, // 63: tidemill.v1.Messages.PublishDeadLetter:output_type -> tidemill.v1.PublishDeadLetterResponse
+	56, // [56:64] is the sub-list for method output_type
+	48, // [48:56] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_messages_proto_init() }
@@ -2682,15 +3104,15 @@ func file_tidemill_v1_messages_proto_init() {
 	file_tidemill_v1_messages_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[10].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[16].OneofWrappers = []any{}
-	file_tidemill_v1_messages_proto_msgTypes[22].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[24].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_messages_proto_rawDesc), len(file_tidemill_v1_messages_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

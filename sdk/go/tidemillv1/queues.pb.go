@@ -2307,7 +2307,10 @@ type RedriveQueueRequest struct {
 	// The queue to move the messages to. Empty: each returns to the queue that gave it up.
 	Destination string `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Maximum number of messages to move. 0 means all.
-	MaxMessages   uint64 `protobuf:"varint,3,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	MaxMessages uint64 `protobuf:"varint,3,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	// Instead of `destination`: move only the dead letters of this consumer group, each to the end of its original partition, where
+	// only that group receives it. It needs feature level 19. Brokers before 0.6.0 ignore this field.
+	Group         string `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2361,6 +2364,13 @@ func (x *RedriveQueueRequest) GetMaxMessages() uint64 {
 		return x.MaxMessages
 	}
 	return 0
+}
+
+func (x *RedriveQueueRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type RedriveQueueResponse struct {
@@ -3235,11 +3245,12 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x11PurgeQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\",\n" +
 	"\x12PurgeQueueResponse\x12\x16\n" +
-	"\x06purged\x18\x01 \x01(\x04R\x06purged\"n\n" +
+	"\x06purged\x18\x01 \x01(\x04R\x06purged\"\x84\x01\n" +
 	"\x13RedriveQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12!\n" +
-	"\fmax_messages\x18\x03 \x01(\x04R\vmaxMessages\"]\n" +
+	"\fmax_messages\x18\x03 \x01(\x04R\vmaxMessages\x12\x14\n" +
+	"\x05group\x18\x04 \x01(\tR\x05group\"]\n" +
 	"\x14RedriveQueueResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x04R\x05moved\x12!\n" +
 	"\tremaining\x18\x02 \x01(\x04H\x00R\tremaining\x88\x01\x01B\f\n" +

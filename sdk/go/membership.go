@@ -1,0 +1,207 @@
+package tidemill
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+// How long a confirmation allows calls to start. The member's session lasts a second longer.
+const confirmationLifetime = 5 * time.Second
+
+// membership is what a consumer keeps from one stream to the next. The dispatcher's mutex guards it.
+type membership struct {
+	// With a token, the assignments in it that have ended are releases that the broker has not confirmed yet.
+	byID        map[uint64]*assignment
+	byPartition map[topicPartition]*assignment
+	token       []byte
+	streams     uint64 // How many were opened.
+	connected   bool   // The broker has accepted a stream, which has not ended.
+	// A stream that is not resumable has released uncommitted progress, and only its orderly end confirms that.
+	releasedProgress bool
+
+	// Between two streams, the outbox collects the updates for the next one.
+	outbox      []*pb.PartitionUpdate
+	lastUpdates map[uint64]*pb.PartitionUpdate // Of each assignment in the outbox.
+	commitNow   bool
+	wake        signal // Of the sender.
+
+	// A turn reads these before each call, without the lock.
+	created        time.Time
+	confirmedUntil atomic.Int64 // In nanoseconds since created.
+}
+
+func newMembership() *membership {
+	return &membership{
+		byID: map[uint64]*assignment{}, byPartition: map[topicPartition]*assignment{},
+		lastUpdates: map[uint64]*pb.PartitionUpdate{}, wake: newSignal(), created: time.Now(),
+	}
+}
+
+// isConfirmed reads the clock instead of a timer's flag, which would be late after the process was frozen.
+func (m *membership) isConfirmed() bool {
+	return int64(time.Since(m.created)) < m.confirmedUntil.Load()
+}
+
+// openUpdate returns an unsent update that has no action yet. The broker applies an action after the progress, so nothing can be added to it.
+func (m *membership) openUpdate(id uint64) *pb.PartitionUpdate {
+	update := m.lastUpdates[id]
+	if update == nil || update.Action != pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED {
+		update = &pb.PartitionUpdate{Assignment: id}
+		m.outbox, m.lastUpdates[id] = append(m.outbox, update), update
+		m.wake.raise()
+	}
+	return update
+}
+
+func (m *membership) takeOutbox() (updates []*pb.PartitionUpdate, commitNow bool) {
+	updates, commitNow, m.outbox, m.commitNow = m.outbox, m.commitNow, nil, false
+	clear(m.lastUpdates)
+	return updates, commitNow
+}
+
+func (m *membership) hasUncommitted() bool {
+	for _, a := range m.byID {
+		if a.hasUncommitted() {
+			return true
+		}
+	}
+	return m.releasedProgress
+}
+
+// resumption returns what the next stream presents.
+func (m *membership) resumption() *pb.Resumption {
+	m.streams++
+	resumption := &pb.Resumption{Token: m.token, Stream: m.streams}
+	if m.token == nil {
+		return resumption
+	}
+	for _, a := range m.byID {
+		resumption.Assignments = append(resumption.Assignments, &pb.ResumedAssignment{
+			Id: a.id, Grant: a.grant, Processed: a.processed.Load(), Received: a.received, Revoked: a.revoked,
+		})
+	}
+	return resumption
+}
+
+// accept begins a stream. Like the following methods, it needs the mutex.
+func (d *dispatcher) accept(resumable bool) {
+	m := d.member
+	if !resumable || m.token == nil {
+		d.endAssignments()
+		clear(m.byID)
+		m.takeOutbox()
+		m.token, m.releasedProgress = nil, false
+	}
+	m.connected = true
+	if resumable {
+		m.confirmedUntil.Store(0)
+	} else {
+		m.confirmedUntil.Store(math.MaxInt64)
+	}
+}
+
+// disconnect follows the end of an accepted stream, and of its sender.
+func (d *dispatcher) disconnect() {
+	m := d.member
+	m.connected = false
+	m.takeOutbox()
+	if m.token == nil {
+		d.endAssignments()
+	} else {
+		m.confirmedUntil.Store(0)
+		for _, a := range m.byID {
+			a.restart()
+			d.schedule(a)
+		}
+		m.commitNow = d.config.AtMostOnce
+	}
+	d.advanceStop()
+}
+
+// endAssignments leaves them in byID, so that a stop can tell whether their progress was committed.
+func (d *dispatcher) endAssignments() {
+	for _, a := range d.member.byID {
+		a.end()
+		d.schedule(a)
+	}
+}
+
+// mustResume reports whether a consumer that stops still needs its member.
+func (d *dispatcher) mustResume() bool {
+	if d.member.token == nil {
+		return false
+	}
+	for _, a := range d.busy {
+		if !a.ended {
+			return true
+		}
+	}
+	return d.member.hasUncommitted()
+}
+
+// apply applies a response, and returns the partitions whose records may repeat.
+func (d *dispatcher) apply(response *pb.ConsumeStreamResponse, resumable bool) (lost []topicPartition) {
+	m, now := d.member, time.Now()
+	// A response can still name an assignment that the client has released.
+	change := func(id uint64, edit func(*assignment)) {
+		if a := m.byID[id]; a != nil {
+			edit(a)
+			d.schedule(a)
+		}
+	}
+	for _, assigned := range response.Assigned {
+		a := d.newAssignment(assigned, resumable)
+		m.byID[a.id], m.byPartition[a.partition] = a, a
+		a.paused = d.client.pauses.has(d.config.Group, a.partition)
+		d.schedule(a)
+	}
+	for _, delivery := range response.Deliveries {
+		change(delivery.Assignment, func(a *assignment) {
+			if delivery.Rewinds >= a.rewinds {
+				a.inbox = append(a.inbox, arrival{delivery, now, countRecords(delivery)})
+				a.received = max(a.received, delivery.NextOffset)
+			}
+		})
+	}
+	for _, committed := range response.Committed {
+		change(committed.Assignment, func(a *assignment) {
+			a.committed = max(a.committed, committed.Offset)
+			a.changed.raise()
+		})
+	}
+	for _, id := range response.Revoked {
+		change(id, func(a *assignment) { a.revoked = true })
+	}
+	for _, id := range response.Lost {
+		change(id, func(a *assignment) {
+			if !a.ended || a.hasUncommitted() {
+				lost = append(lost, a.partition)
+			}
+			a.end()
+			delete(m.byID, id)
+		})
+	}
+	for _, failure := range response.Failures {
+		d.failures[topicPartition{failure.Topic, failure.Partition}] = failure
+		d.wakeRunner()
+	}
+	if len(response.ResumeToken) > 0 {
+		m.token = response.ResumeToken
+	}
+	if response.Confirmed {
+		m.confirmedUntil.Store(int64(now.Sub(m.created) + confirmationLifetime))
+		for _, a := range d.busy {
+			a.changed.raise()
+		}
+	}
+	for _, id := range response.Released {
+		delete(m.byID, id)
+	}
+	for _, verdict := range response.Verdicts {
+		change(verdict.Assignment, func(a *assignment) { a.awaitsVerdict, a.mustGiveUp = false, a.awaitsVerdict && verdict.GiveUp })
+	}
+	return lost
+}
