@@ -1,7 +1,9 @@
 """The program that the conformance driver runs. sdk/conformance/README.md describes its roles and events."""
 
+import ctypes
 import itertools
 import json
+import os
 import re
 import signal
 import sys
@@ -143,15 +145,33 @@ def report_gap(gap: tidemill.Gap) -> None:
 def consume(client: tidemill.Client, arguments: Arguments) -> None:
     fails, group, has_lists = failures(arguments), arguments["group"], "batch_size" in arguments
     running: set[int] = set()
+    slow_calls = itertools.count()
+
+    def sleep(records: list[tidemill.Record], values: list[str]) -> bool:
+        """Return whether the call was cancelled meanwhile."""
+        pause = arguments.get("handler_ms") or 0
+        if arguments.get("slow_value") in values and next(slow_calls) == 0:
+            pause = arguments["slow_ms"]
+            if arguments.get("block"):
+                # A function of a PyDLL keeps the interpreter lock.
+                ctypes.PyDLL(None).poll(None, 0, pause)
+                return False
+        return pause > 0 and records[0].cancelled.wait(pause / 1000)
 
     def handle(records: list[tidemill.Record]) -> None:
         running.add(threading.get_ident())
         try:
             if arguments.get("report_starts"):
                 emit("started", **place(records[0]), running=len(running))
-            if pause := arguments.get("handler_ms"):
-                time.sleep(pause / 1000)
             described = [place(record) | value_fields(record) for record in records]
+            values = [fields["value"] for fields in described]
+            if sleep(records, values):
+                return emit("cancelled", **place(records[0]))
+            if arguments.get("crash_value") in values:
+                os._exit(42)
+            if arguments.get("fail_file") and os.path.exists(arguments["fail_file"]):
+                emit("failed", **described[0])
+                raise ValueError("the database is down")
             if bad := next((fields for fields in described if fails(fields["value"])), None):
                 emit("failed", **bad)
                 raise failure(arguments)
@@ -174,7 +194,7 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
         threading.Thread(target=for_each_line, args=[obey], daemon=True).start()
     topics = re.compile(arguments["pattern"]) if arguments.get("pattern") else arguments["topics"]
     options = given(arguments, "concurrency", "batch_size", "dead_letter_topic", "max_attempts", "name", "instance")
-    options |= given(arguments, "at_most_once", "wait_for_creation")
+    options |= given(arguments, "at_most_once", "cancel_on_loss", "wait_for_creation")
     if arguments.get("skip") or arguments.get("retry"):
         options["on_error"] = lambda *_: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
     options["on_gap"] = report_gap

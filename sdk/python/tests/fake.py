@@ -4,6 +4,7 @@ import gzip
 import logging
 import queue
 import struct
+import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -105,6 +106,45 @@ class FakeTest(unittest.TestCase):
         self.addCleanup(server.stop, None)
         self.client = tidemill.connect(self.server, delivery_timeout=3600, **PLAIN)
         self.addCleanup(self.client.close, timeout=TIMEOUT)
+
+
+class ConsumerTest(FakeTest):
+    def setUp(self):
+        super().setUp()
+        self.calls, self.gate = queue.SimpleQueue(), threading.Event()
+        self.addCleanup(self.gate.set)
+
+    def handle(self, argument):
+        """Note the call, and do what the values say."""
+        is_list = isinstance(argument, list)
+        values = [record.value for record in argument] if is_list else [argument.value]
+        self.calls.put(values if is_list else values[0])
+        (argument[0] if is_list else argument).value = b"changed"
+        if b"block" in values:
+            self.gate.wait(TIMEOUT)
+        if b"pause" in values:
+            self.client.pause("g", "t", 1)
+        if b"bad" in values:
+            raise ValueError("\ud800" + "é" * 1000)
+        if b"reject" in values:
+            raise tidemill.Reject("no")
+
+    def start(self, **options):
+        consume = self.client.consume_batches if "batch_size" in options else self.client.consume
+        self.consumer = self.threads.submit(consume, "t", group="g", handler=self.handle, **options)
+        if "dead_letter_topic" in options:
+            self.broker.next("InitPublisher").reply()
+        return self.broker.next("ConsumeStream")
+
+    def expect(self, *calls):
+        self.assertEqual([self.calls.get(timeout=TIMEOUT) for _ in calls], list(calls))
+
+    def stop(self, stream):
+        self.client.stop()
+        progress = stream.drain()
+        stream.end()
+        self.consumer.result(TIMEOUT)
+        return progress
 
 
 def varint(number):

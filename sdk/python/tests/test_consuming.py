@@ -6,7 +6,7 @@ import re
 import threading
 from contextlib import suppress
 
-from fake import PLAIN, FakeTest, assigned, delivery
+from fake import PLAIN, ConsumerTest, assigned, delivery
 from support import TIMEOUT
 
 import tidemill
@@ -16,44 +16,7 @@ from tidemill.v1.messages_pb2 import PARTITION_ACTION_RELEASE as RELEASE
 from tidemill.v1.messages_pb2 import PARTITION_ACTION_RESUME as RESUME
 
 
-class ConsumingTest(FakeTest):
-    def setUp(self):
-        super().setUp()
-        self.calls, self.gate = queue.SimpleQueue(), threading.Event()
-        self.addCleanup(self.gate.set)
-
-    def handle(self, argument):
-        """Note the call, and do what the values say."""
-        is_list = isinstance(argument, list)
-        values = [record.value for record in argument] if is_list else [argument.value]
-        self.calls.put(values if is_list else values[0])
-        (argument[0] if is_list else argument).value = b"changed"
-        if b"block" in values:
-            self.gate.wait(TIMEOUT)
-        if b"pause" in values:
-            self.client.pause("g", "t", 1)
-        if b"bad" in values:
-            raise ValueError("\ud800" + "é" * 1000)
-        if b"reject" in values:
-            raise tidemill.Reject("no")
-
-    def start(self, **options):
-        consume = self.client.consume_batches if "batch_size" in options else self.client.consume
-        self.consumer = self.threads.submit(consume, "t", group="g", handler=self.handle, **options)
-        if "dead_letter_topic" in options:
-            self.broker.next("InitPublisher").reply()
-        return self.broker.next("ConsumeStream")
-
-    def expect(self, *calls):
-        self.assertEqual([self.calls.get(timeout=TIMEOUT) for _ in calls], list(calls))
-
-    def stop(self, stream):
-        self.client.stop()
-        progress = stream.drain()
-        stream.end()
-        self.consumer.result(TIMEOUT)
-        return progress
-
+class ConsumingTest(ConsumerTest):
     def test_a_failing_partition_backs_off_while_another_continues(self):
         stream = self.start(instance="pod-0")
         self.assertEqual(
@@ -289,25 +252,15 @@ class ConsumingTest(FakeTest):
 
         asyncio.run(asyncio.wait_for(main(), TIMEOUT))
 
-    def test_an_older_broker_waits_at_a_paused_partition_and_the_next_stream_tries_again(self):
-        self.broker.unimplemented.add("ConsumeStream")
-        self.client.pause("g", "t", 1)
-        self.consumer = self.threads.submit(self.client.consume_batches, "t", group="g", handler=self.handle)
-        stream = self.broker.next("Consume")
-        self.broker.unimplemented.clear()
-        records = [{"topic": "t", "partition": n // 2, "offset": n, "value": b"%d" % n} for n in range(3)]
-        stream.send(records=records, token=b"token")
-        self.expect([b"0", b"1"])
-        while len((commit := self.broker.next("CommitProgress")).request.pending) > 1:
-            commit.reply()
-        self.assertEqual([(own.partition, own.offset) for own in commit.request.pending], [(1, 2)])
-        self.broker.unimplemented.add("CommitProgress")
-        commit.reply()
-        stream.send(revoked=[{"topic": "t", "partition": 1}], token=b"later")
-        self.broker.next("ConsumeStream")
-        self.client.stop()
-        self.consumer.result(TIMEOUT)
-        self.assertTrue(self.calls.empty())
+    def test_a_broker_before_0_5_is_a_permanent_error(self):
+        self.broker.unimplemented |= {"ConsumeStream", "PublishBatch"}
+        written = self.client.publish_async("t", b"")
+        self.broker.next("InitPublisher").reply(publisher={"id": 7})
+        consumed = self.threads.submit(self.client.consume, "t", group="g", handler=print)
+        for future in (written, consumed, self.threads.submit(list, self.client.read("t"))):
+            error = future.exception(TIMEOUT)
+            self.assertEqual((error.code, error.retryable, error.outcome_unknown), ("UNSUPPORTED", False, False))
+            self.assertIn("upgrade the brokers to 0.5.0 or later first", str(error))
 
     def test_invalid_options_are_named(self):
         consume, batches = self.client.consume, self.client.consume_batches
@@ -317,6 +270,8 @@ class ConsumingTest(FakeTest):
             (consume, {"batch_wait": 1}, "batch_wait needs a handler of lists"),
             (consume, {"max_attempts": 3}, "max_attempts needs a dead_letter_topic"),
             (consume, {"dead_letter_topic": "d", "at_most_once": True}, "at_most_once cannot have"),
+            (consume, {"cancel_on_loss": True, "at_most_once": True}, "cannot have cancel_on_loss"),
+            (consume, {"dead_letter_topic": "d", "max_attempts": 0}, "invalid max_attempts 0"),
             (consume, {"dead_letter_topic": "t2"}, "one of the consumer's topics"),
             (consume, {"dead_letter_topic": ""}, "invalid dead_letter_topic ''"),
             (batches, {"batch_size": 1.5}, "invalid batch_size 1.5"),

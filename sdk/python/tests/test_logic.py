@@ -80,6 +80,6 @@ class BatchTest(unittest.TestCase):
         ended = Stop()
         records = batch.remaining(ended)
         self.assertEqual([next(records).offset, next(records).offset], [5, 7])
-        self.assertEqual({(p.partition, p.offset) for p in batch.pending(batch.handled)}, {(0, 6), (1, 7)})
+        self.assertEqual(batch.current().offset, 7)
         ended.set()
         self.assertEqual((list(records), batch.handled), ([], 2))

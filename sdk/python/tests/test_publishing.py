@@ -1,4 +1,4 @@
-"""Requests in flight, their results and the fallback, against a fake broker."""
+"""Requests in flight and their results, against a fake broker."""
 
 import asyncio
 import concurrent.futures
@@ -145,22 +145,6 @@ class PublishingTest(FakeTest):
         call = self.broker.next("PublishBatch")
         self.assertEqual((sent(call), call.request.publisher.id), (([b"1"], 0, False), 8))
         write(call, 1)
-
-    def test_an_older_broker_gets_the_same_requests_with_publish_for_a_minute(self):
-        self.broker.unimplemented.add("PublishBatch")
-        futures = self.large(2)
-        self.init()
-        for number in range(2):
-            call = self.broker.next("Publish")
-            self.assertEqual((call.request.records[0].key, call.request.publisher.sequence), (b"%d" % number, number))
-            call.reply(results=[{"offset": number}], publisher={"id": 7, "sequence": number + 1})
-        self.assertEqual([future.result(TIMEOUT).offset for future in futures], [0, 1])
-        self.broker.unimplemented.clear()
-        with mock.patch("tidemill._lane.time", monotonic=lambda: time.monotonic() + 61):
-            future = self.client.publish_async("t", b"")
-            self.init()
-            write(self.broker.next("PublishBatch"), 2)
-            self.assertEqual(future.result(TIMEOUT).offset, 2)
 
     def test_a_malformed_response_leaves_its_records_in_doubt(self):
         futures, call = self.together(b"a", b"b")

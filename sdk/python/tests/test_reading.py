@@ -47,16 +47,5 @@ class ReadingTest(FakeTest):
         stream.fail("NOT_FOUND", "UNKNOWN_TOPIC")
         self.assertEqual((reading.exception(TIMEOUT).code, seen), ("UNKNOWN_TOPIC", [2, b"a"]))
 
-    def test_an_older_broker_sends_all_partitions_and_has_no_end(self):
-        self.broker.unimplemented.add("ConsumeStream")
-        self.assertRaisesRegex(tidemill.Error, r"0\.5\.0.*UNSUPPORTED", next, self.client.read("t", until_end=True))
-        records = self.client.read("t", partition=1, offset=5)
-        offsets = self.threads.submit(lambda: [next(records).offset for _ in range(2)])
-        for offset in (5, 6):
-            stream = self.broker.next("Consume")
-            self.assertEqual(positions(stream.request.offsets), {1: offset})
-            stream.reply(records=[{"partition": 0}, {"partition": 1, "offset": offset}])
-        self.assertEqual(offsets.result(TIMEOUT), [5, 6])
-
     def test_an_offset_needs_a_partition(self):
         self.assertRaisesRegex(ValueError, "offset needs a partition", self.client.read, "t", offset=0)

@@ -1,4 +1,4 @@
-"""One period in which a ConsumeStream reads a partition: its queued records, and what the broker has yet to learn."""
+"""One period in which a member reads a partition: its queued records, and what the broker has yet to learn."""
 
 import asyncio
 import time
@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain, islice
 
+from ._errors import Reject
 from ._records import Gap, Row, decode_gap, decode_row, to_record
 from ._retry import Attempts
 from ._stop import Stop, wait_for_event
@@ -34,7 +35,7 @@ class _Delivery:
 
 
 class Assignment:
-    """It belongs to an event loop. While it is `running`, a handler's thread may advance `rows` and `processed`."""
+    """It belongs to an event loop. While it is `running`, a handler's thread may advance `rows` and its progress."""
 
     def __init__(self, raw: pb.PartitionAssignment, changed: Callable[["Assignment", bool], None]) -> None:
         """`changed` asks for an update to be sent: at once, or else soon."""
@@ -42,12 +43,18 @@ class Assignment:
         self.record = partial(to_record, raw.topic, raw.partition)
         """Returns a new Record for a row."""
         self.until = raw.end if raw.HasField("end") else None
-        self.processed = self._first = self._reported = raw.offset
+        self.processed = self._first = self._reported = self._received = self._committed = raw.offset
         self.rows: deque[Row] = deque()
         """The decoded records that are not processed yet."""
         self.halted = Stop()
         """Set when no further call may start."""
-        self.running = self.revoked = self.ended = False
+        self.over = Stop()
+        """Set when it is lost or released."""
+        self.running = self.revoked = False
+        self.succeeded = False
+        """Whether a call has returned or has rejected its record since the last update."""
+        self.isolated = False
+        """Whether the broker delivers nothing more until the last delivery is processed."""
         self.waiting = False
         """Whether it waits for a backoff or a dead letter."""
         self.backing_off = False
@@ -59,7 +66,7 @@ class Assignment:
         """The end of the last list that has failed."""
         self.gaps_until = 0
         """The end of the last gap that the application knows."""
-        self._changed = changed
+        self._changed, self._grant = changed, raw.grant
         self._queued: deque[_Delivery] = deque()
         self._opened: deque[tuple[int, float]] = deque()
         self._decoding: Iterator[Row] | None = None
@@ -67,14 +74,18 @@ class Assignment:
         self._held = pb.PARTITION_ACTION_RESUME
         self._actions: list[pb.PartitionAction] = []
         self._failures, self._error, self._failing_at = 0, "", -1
-        self._committed, self._confirmation = -1, asyncio.Event()
+        self._failed: pb.FailedRecord | None = None
+        self._verdict: asyncio.Future[bool] | None = None
+        self._confirmation = asyncio.Event()
 
     def __str__(self) -> str:
         return f"{self.topic}/{self.partition}"
 
     def receive(self, delivery: pb.PartitionDelivery) -> None:
         """Queue a delivery, unless the broker sent it before it knew of the last pause or back-off."""
-        if delivery.rewinds >= self._rewinds:
+        self._received = max(self._received, delivery.next_offset)
+        if delivery.rewinds >= self._rewinds and not self.over.is_set():
+            self.isolated = delivery.isolated
             self._queued.append(_Delivery(self.topic, self.partition, delivery))
 
     def has_work(self) -> bool:
@@ -125,6 +136,29 @@ class Assignment:
         self._failures, self._error, self._failing_at = self._failures + 1, text, offset
         self._changed(self, False)
 
+    def note_failed_call(self, error: Exception, offset: int) -> None:
+        """Have the result of a call for one record reported, by which the broker tells an outage from a bad record."""
+        if isinstance(error, Reject):
+            self.succeeded = True
+        else:
+            earlier = self._failed.calls if self._failed and self._failed.offset == offset else 0
+            self._failed = pb.FailedRecord(offset=offset, calls=earlier + 1)
+        self._changed(self, False)
+
+    def ask(self) -> "asyncio.Future[bool]":
+        """Right after `note_failed_call`, report that record as exhausted. Return whether it is to be given up."""
+        assert self._failed
+        self._failed.exhausted, self._verdict = True, asyncio.get_running_loop().create_future()
+        self._changed(self, True)
+        return self._verdict
+
+    def decide(self, *, give_up: bool = False) -> None:
+        """End the wait for a verdict."""
+        if self._failed:
+            self._failed.exhausted = False
+        if self._verdict and not self._verdict.done():
+            self._verdict.set_result(give_up)
+
     def hold(self, *, paused: bool) -> None:
         """Leave the records on the broker during a pause or a long wait, and ask for them again afterwards."""
         action = pb.PARTITION_ACTION_RESUME
@@ -137,17 +171,21 @@ class Assignment:
                 self._drop()
                 self._rewinds += 1
             self._held = action
-            self.send(action)
+            self._send(action)
 
-    def send(self, action: pb.PartitionAction) -> None:
-        """Have an action sent at once."""
+    def release(self) -> None:
+        """Confirm the revocation."""
+        self._send(pb.PARTITION_ACTION_RELEASE)
+        self.end()
+
+    def _send(self, action: pb.PartitionAction) -> None:
         self._actions.append(action)
         self._changed(self, True)
 
     def updates(self) -> list[pb.PartitionUpdate]:
         """Return what has changed since the last call."""
         processed = self.processed
-        if processed == self._reported and not self._failures and not self._actions:
+        if processed == self._reported and not (self._failures or self._actions or self._failed or self.succeeded):
             return []
         actions = self._actions or [pb.PARTITION_ACTION_UNSPECIFIED]
         updates = [pb.PartitionUpdate(assignment=self.id, action=action) for action in actions]
@@ -156,19 +194,45 @@ class Assignment:
             first.processed = processed
         if self._failures:
             first.failures, first.error, first.failing = self._failures, self._error, processed <= self._failing_at
-        self._reported, self._failures, self._actions = processed, 0, []
+        if self.succeeded:
+            first.succeeded, self.succeeded = True, False
+        if self._failed:
+            first.failed.CopyFrom(self._failed)
+        self._reported, self._failures, self._actions, self._failed = processed, 0, [], None
         return updates
 
-    def confirm(self, offset: int) -> None:
-        """Note a durable commit."""
+    def presented(self) -> pb.ResumedAssignment:
+        """Return what a new stream needs to continue it."""
+        return pb.ResumedAssignment(
+            id=self.id, grant=self._grant, processed=self.processed, received=self._received, revoked=self.revoked
+        )
+
+    def interrupt(self) -> None:
+        """Drop what ends with a stream. The progress and the attempts stay."""
+        self._drop()
+        self.decide()
+
+    def resume(self, changed: Callable[["Assignment", bool], None]) -> None:
+        """Continue on a new stream, which knows of no pause, back-off or release."""
+        self._changed, self._reported = changed, self._committed
+        self._rewinds, self._held = 0, pb.PARTITION_ACTION_RESUME
+        self._actions = [pb.PARTITION_ACTION_RELEASE] if self.over.is_set() else []
+
+    def confirm(self, offset: int = -1) -> None:
+        """Note a durable commit, or only that the member is sure again."""
         self._committed = max(self._committed, offset)
         self._confirmation.set()
 
-    async def is_committed(self, offset: int) -> bool:
-        """Wait until a commit covers an offset or the assignment has ended, and return whether it is covered."""
-        while self._committed < offset and not self.ended:
+    def has_uncommitted(self) -> bool:
+        """Return whether the broker has yet to report some progress as committed."""
+        return self.processed > self._committed
+
+    async def is_committed(self, is_sure: Callable[[], bool]) -> bool:
+        """Wait until the progress is committed and the member is sure. Return False if it is lost first."""
+        while (self.has_uncommitted() or not is_sure()) and not self.over.is_set():
             await wait_for_event(self._confirmation)
-        return self._committed >= offset
+        # A stream that is not resumable has no confirmations, so its commit is enough even if it has ended since.
+        return not self.has_uncommitted() and not (self.over.is_set() and self._grant)
 
     def stop_filling(self) -> None:
         """End the wait for a list to fill."""
@@ -178,8 +242,8 @@ class Assignment:
 
     def end(self) -> None:
         """Drop the records for good."""
-        self.ended = True
         self.halted.set()
+        self.over.set()
         self._confirmation.set()
         self._drop()
 

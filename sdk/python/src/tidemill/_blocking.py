@@ -185,7 +185,7 @@ class Client:
         """Create a topic unless it exists. An existing one never changes.
 
         Raises Error if it has fewer partitions, or other values for the settings in `config`, unless `keep_existing`
-        is set. Brokers of version 0.4.0 refuse any difference.
+        is set.
         """
         core = self._cores.get()
         core.runtime.submit(core.create_topic(name, partitions, config, keep_existing)).result()

@@ -1,13 +1,16 @@
 """One ConsumeStream: it sorts the responses into assignments, and sends their updates."""
 
 import asyncio
+import math
+import time
 from collections.abc import AsyncIterator, Callable
 
 from ._assignment import Assignment
-from ._connection import LAST_COMMIT_TIMEOUT, Connection, Stubs
+from ._connection import Connection, Stubs
 from ._errors import Error
+from ._member import CONFIRMATION_TIME, Member
 from ._records import Unreadable, decode_unreadable
-from ._retry import is_renewal, log, stream_closed, warn_of_recreation
+from ._retry import log, stream_closed, warn_of_recreation
 from ._stop import Stop, wait_for_event
 from .v1 import messages_pb2 as pb
 
@@ -22,19 +25,20 @@ class ConsumeStream:
     def __init__(
         self,
         connection: Connection,
+        member: Member,
         start: pb.ConsumeStreamStart,
         on_change: Callable[[Assignment], None],
         on_unreadable: Callable[[Unreadable], None],
     ) -> None:
-        """`on_change` gets each assignment that is new, has a new delivery, is revoked or is lost."""
-        self.assignments: dict[int, Assignment] = {}
+        """`on_change` gets each assignment that is new, resumed, revoked or lost, has a delivery, or may continue."""
         self.ended = Stop()
         self.error: Error | None = None
         """Why it has ended, unless that was with OK."""
         self.worked = False
         """Whether it has delivered or committed anything."""
-        self._start, self._on_change, self._on_unreadable = start, on_change, on_unreadable
-        self._accepted = self._commit_now = False
+        self.accepted = self.confirmed = False
+        self._member, self._start, self._on_change, self._on_unreadable = member, start, on_change, on_unreadable
+        self._commit_now = self._leaving = False
         self._watched: set[Assignment] = set()
         self._due = asyncio.Event()
         self._last: list[pb.ConsumeStreamRequest] | None = None
@@ -45,37 +49,17 @@ class ConsumeStream:
         self._commit_now = True
         self._watch(assignment, True)
 
-    def release(self, assignment: Assignment) -> None:
-        """Confirm a revocation."""
-        assignment.send(pb.PARTITION_ACTION_RELEASE)
-        self.assignments.pop(assignment.id).end()
-
     def send_last(self) -> None:
-        """Report the progress up to now, and close the sending side."""
-        if self._last is None:
-            self._watched.update(self.assignments.values())
+        """Report the progress and close the sending side, now or as soon as the broker has accepted the stream."""
+        self._leaving = True
+        if self.accepted and self._last is None and not self.ended.is_set():
+            self._watched.update(self._member.assignments.values())
             self._last = self._collect()
             self._due.set()
-            self._end_assignments()
-
-    async def finish(self) -> Error | None:
-        """Leave the group in order. Return an error unless the broker has committed all progress."""
-        self.send_last()
-        if not self._accepted:
-            return None
-        if not await self.ended.wait(LAST_COMMIT_TIMEOUT):
-            text = f"the broker did not confirm the last commit within {LAST_COMMIT_TIMEOUT:g} seconds"
-            return Error("DEADLINE_EXCEEDED", text, retryable=True)
-        return None if is_renewal(self.error) else self.error
 
     def close(self) -> None:
-        """Cancel the stream, and drop all records."""
+        """Cancel the stream."""
         self._task.cancel()
-        self._end_assignments()
-
-    def _end_assignments(self) -> None:
-        while self.assignments:
-            self.assignments.popitem()[1].end()
 
     async def _run(self, connection: Connection) -> None:
         error: Error | None = stream_closed()
@@ -95,44 +79,73 @@ class ConsumeStream:
         call = stubs.messages.ConsumeStream(self._requests())
         try:
             async for response in call:
-                self._accepted = True
-                if self._last is None:
-                    self._receive(response)
+                self._receive(response)
         finally:
             call.cancel()
 
+    def _accept(self, resumable: bool) -> None:
+        member = self._member
+        self.accepted, member.resumable = True, resumable
+        if not resumable:
+            member.forget()
+            member.sure_until = math.inf
+        for assignment in member.assignments.values():
+            assignment.resume(self._watch)
+            self._watched.add(assignment)
+            self._commit_now |= assignment.has_uncommitted()
+        self._due.set()
+        if self._leaving:
+            self.send_last()
+
     def _receive(self, response: pb.ConsumeStreamResponse) -> None:
+        member, assignments = self._member, self._member.assignments
         changed: dict[Assignment, None] = {}
+        if not self.accepted:
+            self._accept(response.resumable)
+            changed = dict.fromkeys(assignments.values())
         self.worked |= bool(response.deliveries or response.committed)
         for raw in response.assigned:
-            self.assignments[raw.id] = new = Assignment(raw, self._watch)
+            assignments[raw.id] = new = Assignment(raw, self._watch)
             changed[new] = None
             if raw.recreated:
                 warn_of_recreation(raw.topic)
         # The broker may not know yet that the client has released an assignment.
         for delivery in response.deliveries:
-            if assignment := self.assignments.get(delivery.assignment):
+            if assignment := assignments.get(delivery.assignment):
                 assignment.receive(delivery)
                 changed[assignment] = None
         for commit in response.committed:
-            if assignment := self.assignments.get(commit.assignment):
+            if assignment := assignments.get(commit.assignment):
                 assignment.confirm(commit.offset)
-        for assignment in filter(None, map(self.assignments.get, response.revoked)):
+        for assignment in filter(None, map(assignments.get, response.revoked)):
             assignment.revoked = True
             assignment.halted.set()
             changed[assignment] = None
         for number in response.lost:
-            if assignment := self.assignments.pop(number, None):
-                log.warning("lost %s, so what was not committed of it may be delivered again", assignment)
+            if assignment := assignments.pop(number, None):
+                if assignment.has_uncommitted() or not (assignment.over.is_set() or self._leaving):
+                    log.warning("lost %s, so what was not committed of it may be delivered again", assignment)
                 assignment.end()
+                self._watched.discard(assignment)
                 changed[assignment] = None
+        member.token = response.resume_token or member.token
+        if response.confirmed:
+            for assignment in () if member.is_sure() else assignments.values():
+                assignment.confirm()
+                changed[assignment] = None
+            self.confirmed, member.sure_until = True, time.monotonic() + CONFIRMATION_TIME
+        for number in response.released:
+            assignments.pop(number, None)
+        for verdict in response.verdicts:
+            if assignment := assignments.get(verdict.assignment):
+                assignment.decide(give_up=verdict.give_up)
         for assignment in changed:
             self._on_change(assignment)
         for failure in response.failures:
             self._on_unreadable(decode_unreadable(failure))
 
     def _watch(self, assignment: Assignment, at_once: bool) -> None:
-        if not assignment.ended:
+        if not assignment.over.is_set():
             if at_once or not self._watched:
                 self._due.set()
             self._watched.add(assignment)
@@ -149,7 +162,7 @@ class ConsumeStream:
     def _collect(self) -> list[pb.ConsumeStreamRequest]:
         """Return the updates that are due. Busy assignments stay watched, because their handlers wake nobody."""
         changes = {assignment: assignment.updates() for assignment in self._watched}
-        self._watched = {own for own, changed in changes.items() if (changed or own.running) and not own.ended}
+        self._watched = {own for own, news in changes.items() if (news or own.running) and not own.over.is_set()}
         updates = [update for own in changes.values() for update in own]
         starts = range(0, len(updates), MAX_UPDATES)
         requests = [pb.ConsumeStreamRequest(updates=updates[start : start + MAX_UPDATES]) for start in starts]

@@ -1,4 +1,4 @@
-"""A consumer's options and callbacks, which are the same on both kinds of stream."""
+"""The options and callbacks of a consumer or a transformation."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -22,10 +22,14 @@ Handler: TypeAlias = Callable[[Any], Any]
 """Takes a record, or a list of them."""
 
 REVOKE_TIMEOUT_MS = 300_000
+DEFAULT_ATTEMPTS = 5
 
 
 class Caller(Protocol):
     """Runs the application's code: in the event loop for asyncio, and in other threads otherwise."""
+
+    can_cancel: bool
+    """Whether cancelling the task of a call interrupts the application's code."""
 
     async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Call a function once."""
@@ -138,7 +142,7 @@ class Consumer:
         if action is Action.SKIP:
             return Action.SKIP
         topic, is_rejected = self.handling.dead_letter_topic, isinstance(error, Reject)
-        if not topic or not (is_rejected or attempts.count >= self.handling.max_attempts):
+        if not topic or not (is_rejected or attempts.count >= (self.handling.max_attempts or DEFAULT_ATTEMPTS)):
             return Action.RETRY
         return PublishDeadLetterRequest(
             group=self.request.group,
@@ -154,15 +158,3 @@ class Consumer:
         self.tally.add("handler_failures")
         text = "the handler failed on %d records from %s/%d@%d, and gets each of them again in a list of its own"
         _warn(error, text, count, first.topic, first.partition, first.offset)
-
-    async def call_once(
-        self, handler: Handler, records: list[Record], on_failure: Callable[[Exception], None] = lambda _: None
-    ) -> None:
-        """Handle one record or one list that is committed already."""
-        try:
-            await self.caller.call(handler, list(records) if self.handling.batch_size else records[0])
-        except Exception as error:
-            on_failure(error)
-            await self.evaluate(error, records[0], Attempts())
-        else:
-            self.tally.add("handled", len(records))

@@ -200,5 +200,4 @@ class Core:
 
 
 def _if_exists(keep: bool) -> dict[str, Any]:
-    # Brokers of version 0.4.0 know only `if_not_exists`.
     return {"if_not_exists": True, "if_exists": IF_EXISTS_KEEP if keep else IF_EXISTS_MATCH_NAMED}

@@ -1,23 +1,24 @@
-"""Runs a consumer: it gives the partitions of each ConsumeStream their turns."""
+"""Runs a consumer: it gives the partitions of its member their turns."""
 
 import asyncio
 import time
-from collections.abc import Generator
+from collections.abc import Awaitable, Generator
 from functools import partial
 from itertools import islice
+from typing import Any
 
 from ._assignment import CHUNK, Assignment
-from ._consume_stream import ConsumeStream
+from ._connection import LAST_COMMIT_TIMEOUT
 from ._consumer import Consumer, Handler
-from ._dead_letters import check_topic, publish_letter
-from ._errors import Error, describe, is_unimplemented
-from ._fallback import Sequential
-from ._records import Action, Record, Row, Unreadable
-from ._retry import log, warn_of_last_commit
+from ._dead_letters import publish_letter
+from ._errors import Error, describe, is_fatal
+from ._member import Member
+from ._records import Action, Cancellation, Record, Row, Unreadable
+from ._retry import log
+from ._session import Session
 from ._slots import Job, Slots
 from ._stop import Stop
-from ._stored import CODECS
-from .v1.messages_pb2 import ConsumeStreamStart, PublishDeadLetterRequest
+from .v1.messages_pb2 import PublishDeadLetterRequest
 
 TURN_TIME = 0.1
 # From this failure of a record on, its partition's records wait on the broker, so that they cannot fill the window.
@@ -30,14 +31,17 @@ async def consume(consumer: Consumer, handler: Handler, stop: Stop) -> None:
 
 
 class _Dispatcher:
-    """It outlives its streams, because a handler can."""
-
     def __init__(self, consumer: Consumer, handler: Handler, stop: Stop) -> None:
         self._consumer, self._handler, self._stop = consumer, handler, stop
         self._handling, self._pauses, self._caller = consumer.handling, consumer.pauses, consumer.caller
         self._loop = asyncio.get_running_loop()
         self._slots = Slots(self._handling.concurrency, self._fail)
-        self._stream: ConsumeStream | None = None
+        self._member = Member()
+        self._session = Session(
+            consumer, self._member, self._slots, stop, self._update, self._note_unreadable, self._fail
+        )
+        self._committing = 0
+        """How many turns wait for their commit, with `at_most_once`."""
         self._failure: BaseException | None = None
         self._busy: dict[tuple[str, int], Assignment | None] = {}
         """The partitions that are in a turn, each with a later assignment of it that waits for that turn."""
@@ -45,15 +49,15 @@ class _Dispatcher:
     async def run(self) -> None:
         try:
             with self._pauses.listeners.calling(lambda: self._loop.call_soon_threadsafe(self._update_all)):
-                await self._follow_streams()
-            await self._slots.join()
+                await self._stop.wait()
+                await self._finish_calls()
+                await (self._session.crash() if is_fatal(self._failure) else self._session.leave())
         except asyncio.CancelledError:
             await self._give_up()
             raise
         finally:
             self._slots.cancel()
-            if self._stream:
-                self._stream.close()
+            self._session.close()
         if self._failure:
             raise self._failure
 
@@ -64,56 +68,35 @@ class _Dispatcher:
             log.warning("a further error while the consumer stops", exc_info=error)
         self._stop.set()
 
+    async def _finish_calls(self) -> None:
+        def give_up_commits() -> None:
+            if self._committing:
+                log.warning("stopping without the calls whose commit the broker has not confirmed")
+                self._session.close()
+
+        for assignment in self._member.assignments.values():
+            assignment.halted.set()
+        limit = self._loop.call_later(LAST_COMMIT_TIMEOUT, give_up_commits)
+        try:
+            await self._slots.join()
+        finally:
+            limit.cancel()
+
     async def _give_up(self) -> None:
         """Cancel the handlers, and commit only what was handled before that."""
-        if stream := self._stream:
-            stream.send_last()
+        self._stop.set()
+        self._session.send_last()
+        self._member.forget()
         self._slots.cancel()
-        if stream and (error := await stream.finish()):
-            warn_of_last_commit(error)
+        await self._session.leave()
         await self._slots.wait_cancelled()
-
-    async def _follow_streams(self) -> None:
-        consumer, stop, reopening = self._consumer, self._stop, self._consumer.reopening
-        fallback = Sequential(consumer, self._handler)
-        if topic := self._handling.dead_letter_topic:
-            await check_topic(consumer.connection, topic, reopening, stop)
-        while not stop.is_set():
-            error = await self._follow()
-            if is_unimplemented(error):
-                await self._slots.join()
-                error = await fallback.follow(stop)
-            if error and not reopening.can_cure(error):
-                self._fail(error)
-            elif error:
-                await reopening.pause(error, stop)
-
-    async def _follow(self) -> Error | None:
-        """Consume one stream. Return its error, or None after the stop."""
-        start, over = ConsumeStreamStart(consume=self._consumer.request, batch_codecs=CODECS), Stop()
-        self._stream = stream = ConsumeStream(self._consumer.connection, start, self._update, self._note_unreadable)
-        with stream.ended._calling(stream.close), stream.ended._calling(over.set), self._stop._calling(over.set):
-            await over.wait()
-            error = stream.error
-            if not stream.ended.is_set():
-                for assignment in stream.assignments.values():
-                    assignment.halted.set()
-                await self._slots.join()
-                if last := await stream.finish():
-                    warn_of_last_commit(last)
-        stream.close()
-        self._slots.clear()
-        self._stream = None
-        if stream.worked:
-            self._consumer.reopening.reset()
-        return error
 
     def _note_unreadable(self, unreadable: Unreadable) -> None:
         if not self._stop.is_set():
             self._slots.submit(unreadable[:2], partial(self._caller.call, self._consumer.on_unreadable, unreadable))
 
     def _update_all(self) -> None:
-        for assignment in list(self._stream.assignments.values()) if self._stream else ():
+        for assignment in list(self._member.assignments.values()):
             self._update(assignment)
 
     def _update(self, assignment: Assignment) -> None:
@@ -122,9 +105,8 @@ class _Dispatcher:
             return
         if not assignment.halted.is_set():
             assignment.hold(paused=self._pauses.covers(assignment.topic, assignment.partition))
-        elif assignment.revoked and not (assignment.ended or assignment.waiting):
-            assert self._stream
-            self._stream.release(assignment)
+        elif assignment.revoked and not (assignment.over.is_set() or assignment.waiting):
+            self._member.release(assignment)
         if assignment.waiting or not assignment.has_work() or not self._may_call(assignment):
             self._slots.withdraw(assignment)
         elif (place := (assignment.topic, assignment.partition)) in self._busy:
@@ -133,7 +115,7 @@ class _Dispatcher:
             self._slots.submit(assignment, partial(self._turn, assignment))
 
     def _may_call(self, assignment: Assignment) -> bool:
-        return not (
+        return self._member.is_sure() and not (
             assignment.halted.is_set()
             or self._stop.is_set()
             or self._pauses.covers(assignment.topic, assignment.partition)
@@ -170,7 +152,10 @@ class _Dispatcher:
             return False
         calls = self._one_list(assignment, list(islice(rows, count))) if size else self._records(assignment, until)
         try:
-            await self._caller.each(self._handler, calls)
+            if self._handling.cancel_on_loss:
+                await self._call_until_lost(assignment, calls)
+            else:
+                await self._caller.each(self._handler, calls)
         except Exception as error:
             calls.close()
             if count == 1:
@@ -180,13 +165,35 @@ class _Dispatcher:
             self._consumer.note_failed_list(error, assignment.record(rows[0]), count)
         return False
 
+    async def _call_until_lost(self, assignment: Assignment, calls: Generator[Any, None, None]) -> None:
+        """Cancel the running call if the assignment is lost, and ignore its failure then."""
+        cancelled = Cancellation()
+
+        def handle(argument: Any) -> Any:
+            for record in argument if self._handling.batch_size else (argument,):
+                record._cancelled = cancelled
+            return self._handler(argument)
+
+        def cancel() -> None:
+            cancelled.set()
+            if self._caller.can_cancel:
+                running.cancel()
+
+        running = asyncio.create_task(self._caller.each(handle, calls))
+        try:
+            with assignment.over._calling(cancel):
+                await running
+        except (Exception, asyncio.CancelledError):
+            if not cancelled.is_set():
+                raise
+
     def _list_size(self, assignment: Assignment) -> int:
         """Return the length of the next list, or 0 while it may still grow."""
         assignment.stop_filling()
         if assignment.rows[0][0] < assignment.singly_until:
             return 1
         wait = assignment.first_arrived() + self._handling.batch_wait - time.monotonic()
-        if len(assignment.rows) >= self._handling.batch_size or wait <= 0:
+        if len(assignment.rows) >= self._handling.batch_size or wait <= 0 or assignment.isolated:
             return len(assignment.rows)
 
         def end_wait() -> None:
@@ -199,16 +206,19 @@ class _Dispatcher:
     def _records(self, assignment: Assignment, until: float) -> Generator[Record, None, None]:
         """Yield the records of one turn. Each counts as processed when the next one is requested."""
         topic, partition, halted, stop = assignment.topic, assignment.partition, assignment.halted, self._stop
-        rows, pauses, now, handled = assignment.rows, self._pauses, time.monotonic, 0
+        rows, pauses, member, now, handled = assignment.rows, self._pauses, self._member, time.monotonic, 0
+        at = now()
         # This is `_may_call` and `to_record` without their calls, which would cost more than a simple handler.
         try:
             while rows and not (halted._set or stop._set or (pauses.topics and pauses.covers(topic, partition))):
+                if at >= member.sure_until:
+                    return
                 offset, key, value, headers, timestamp_ms = rows[0]
                 yield Record(topic, partition, offset, key, value, list(headers) if headers else (), timestamp_ms)
                 rows.popleft()
-                assignment.processed = offset + 1
+                assignment.succeeded, assignment.processed = True, offset + 1
                 handled += 1
-                if now() >= until:
+                if (at := now()) >= until:
                     return
         finally:
             self._consumer.tally.add("handled", handled)
@@ -217,34 +227,64 @@ class _Dispatcher:
         records = list(map(assignment.record, rows))
         if self._may_call(assignment):
             yield records
+            assignment.succeeded = True
+            if assignment.attempts.are_for(assignment.topic, assignment.partition, rows[0][0]):
+                # The cause was temporary, so the remaining records form a list again.
+                assignment.singly_until = 0
             assignment.advance(rows[-1][0] + 1)
             self._consumer.tally.add("handled", len(rows))
 
     async def _commit_and_call(self, assignment: Assignment, rows: list[Row]) -> None:
-        assert self._stream
-        assignment.advance(end := rows[-1][0] + 1)
-        self._stream.commit_now(assignment)
-        if await assignment.is_committed(end):
-            records = list(map(assignment.record, rows))
-            await self._consumer.call_once(self._handler, records, lambda e: assignment.note_failure(describe(e)))
+        assignment.advance(rows[-1][0] + 1)
+        self._session.commit_now(assignment)
+        self._committing += 1
+        is_committed = await assignment.is_committed(self._member.is_sure)
+        self._committing -= 1
+        if not is_committed:
+            return
+        records = list(map(assignment.record, rows))
+        try:
+            await self._caller.call(self._handler, list(records) if self._handling.batch_size else records[0])
+        except Exception as error:
+            assignment.note_failure(describe(error))
+            if len(rows) == 1:
+                assignment.note_failed_call(error, rows[0][0])
+            await self._consumer.evaluate(error, records[0], assignment.attempts)
+        else:
+            assignment.succeeded = True
+            self._consumer.tally.add("handled", len(rows))
 
     async def _recover(self, assignment: Assignment, row: Row, error: Exception) -> bool:
         """Act on the failure of one record. Return whether its turn continues with a retry."""
-        attempts = assignment.attempts
-        assignment.note_failure(describe(error), row[0])
-        verdict = await self._consumer.evaluate(error, assignment.record(row), attempts)
-        if verdict is Action.SKIP:
-            assignment.advance(row[0] + 1)
-        elif verdict is Action.RETRY and self._handling.retries_first:
+        assignment.note_failure(describe(error), offset := row[0])
+        step = await self._consumer.evaluate(error, assignment.record(row), assignment.attempts)
+        assignment.note_failed_call(error, offset)
+        # A list that failed with only this record must not grow, or its attempts would not be counted.
+        assignment.singly_until = max(assignment.singly_until, offset + 1)
+        if step is Action.SKIP:
+            assignment.advance(offset + 1)
+        elif self._handling.retries_first:
             return self._may_call(assignment)
-        elif verdict is Action.RETRY:
-            # A list that failed with only this record must not grow, or its attempts would not be counted.
-            assignment.singly_until = max(assignment.singly_until, row[0] + 1)
-            assignment.backing_off = attempts.count >= BACK_OFF_FROM
-            self._wait(assignment, partial(assignment.halted.wait, attempts.backoff.next()))
-        elif isinstance(verdict, PublishDeadLetterRequest) and not assignment.ended:
-            self._wait(assignment, partial(self._publish_letter, assignment, verdict))
+        elif isinstance(step, Action) or assignment.over.is_set():
+            self._wait(assignment, partial(self._back_off, assignment))
+        elif step.rejected or self._handling.max_attempts or not self._member.resumable:
+            self._wait(assignment, partial(self._publish_letter, assignment, step))
+        elif self._member.sure_until:
+            self._wait(assignment, partial(self._obey, assignment, step, assignment.ask()))
+        else:
+            # Between two streams, nobody can give a verdict.
+            self._wait(assignment, partial(self._back_off, assignment))
         return False
+
+    async def _obey(self, assignment: Assignment, letter: PublishDeadLetterRequest, verdict: Awaitable[bool]) -> None:
+        with assignment.halted._calling(assignment.decide):
+            gives_up = await verdict
+        await (self._publish_letter(assignment, letter) if gives_up else self._back_off(assignment))
+
+    async def _back_off(self, assignment: Assignment) -> None:
+        assignment.backing_off = assignment.attempts.count >= BACK_OFF_FROM
+        self._update(assignment)
+        await assignment.halted.wait(assignment.attempts.backoff.next())
 
     def _wait(self, assignment: Assignment, job: Job) -> None:
         """Let the partition wait for a job that occupies no handler."""
@@ -263,9 +303,6 @@ class _Dispatcher:
     async def _publish_letter(self, assignment: Assignment, letter: PublishDeadLetterRequest) -> None:
         failures, offset = letter.attempts, letter.record.offset
 
-        def record() -> Record | None:
-            return assignment.record(assignment.rows[0]) if assignment.rows else None
-
         def note_failure(error: Error) -> None:
             nonlocal failures
             failures += 1
@@ -273,5 +310,5 @@ class _Dispatcher:
             assignment.backing_off = failures >= BACK_OFF_FROM
             self._update(assignment)
 
-        if await publish_letter(self._consumer.connection, letter, record, note_failure, assignment.halted):
+        if await publish_letter(self._consumer.connection, letter, note_failure, assignment.halted):
             assignment.advance(offset + 1)

@@ -1,5 +1,6 @@
 """The error that the library raises, and the exceptions with which a handler settles a message."""
 
+import asyncio
 from typing import Any
 
 import grpc
@@ -13,7 +14,7 @@ _IN_DOUBT = {"OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "
 _TRANSPORT = {"UNAVAILABLE", "CANCELLED", "UNKNOWN", "INTERNAL", "ABORTED", "RESOURCE_EXHAUSTED"}
 _RENAMED = {"UNIMPLEMENTED": "UNSUPPORTED", "OUT_OF_RANGE": "MESSAGE_TOO_LARGE"}
 MAX_ERROR_BYTES = 1024
-_OLD_BROKER = "the broker does not know this method; this library needs brokers of version 0.4.0 or later"
+_OLD_BROKER = "the broker does not know this method: upgrade the brokers to 0.5.0 or later first"
 
 
 class Error(Exception):
@@ -74,8 +75,8 @@ class Error(Exception):
             error = Error(code, text, retryable=True, status=status)
             error.outcome_unknown = error._transport = True
             return error
-        if status is grpc.StatusCode.UNIMPLEMENTED and not failure.details():
-            text = _OLD_BROKER
+        if status is grpc.StatusCode.UNIMPLEMENTED:
+            text = f"{_OLD_BROKER} ({text})" if failure.details() else _OLD_BROKER
         return Error(_RENAMED.get(status.name, status.name), text, status=status)
 
     @staticmethod
@@ -91,9 +92,10 @@ class Error(Exception):
         return own
 
 
-def is_unimplemented(error: Error | None) -> bool:
-    """Return whether the broker is too old for the method, so that the request has had no effect."""
-    return error is not None and error.status is grpc.StatusCode.UNIMPLEMENTED
+def is_fatal(failure: BaseException | None) -> bool:
+    """Return whether it is neither an ordinary failure nor a request to stop, such as a panic in a Rust extension."""
+    is_ordinary = isinstance(failure, Exception | KeyboardInterrupt | SystemExit | asyncio.CancelledError | None)
+    return not is_ordinary and type(failure).__name__ != "GreenletExit"
 
 
 def _details(failure: grpc.RpcError) -> Any:

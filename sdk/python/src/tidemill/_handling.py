@@ -7,7 +7,15 @@ from ._options import MAX_CONCURRENCY, BatchOptions, HandlerOptions, check_names
 
 MAX_BATCH_SIZE = 100_000
 MAX_BATCH_WAIT = 60
-_FIELDS = ("concurrency", "at_most_once", "dead_letter_topic", "max_attempts", "batch_size", "batch_wait")
+_FIELDS = (
+    "concurrency",
+    "at_most_once",
+    "cancel_on_loss",
+    "dead_letter_topic",
+    "max_attempts",
+    "batch_size",
+    "batch_wait",
+)
 # A program that sets no other option may be written for version 0.4.0, which retried one record before any other.
 _OPTIONS_OF_0_4 = {"start", "instance", "at_most_once", "on_error", "on_gap", "on_unreadable", "stop"}
 
@@ -18,8 +26,10 @@ class Handling:
 
     concurrency: int = 1
     at_most_once: bool = False
+    cancel_on_loss: bool = False
     dead_letter_topic: str = ""
-    max_attempts: int = 5
+    max_attempts: int = 0
+    """0 if the broker decides when a record is given up."""
     batch_size: int = 0
     """0 if the handler takes single records."""
     batch_wait: float = 0.1
@@ -29,13 +39,13 @@ class Handling:
 
 def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
     """Remove the fields of Handling from a consumer's keyword arguments, and validate them."""
-    has_newer = lists or any(options[name] for name in options.keys() - _OPTIONS_OF_0_4)
+    has_newer = lists or any(options[name] for name in options.keys() - _OPTIONS_OF_0_4 - {"cancel_on_loss"})
     retries_first = options.get("on_error") is not None and not has_newer
     given = {name: value for name in _FIELDS if (value := options.pop(name, None)) is not None}
     check_names("consume_batches" if lists else "consume", options, BatchOptions if lists else HandlerOptions)
     handling = Handling(**({"batch_size": 500} | given if lists else given), retries_first=retries_first)
     check_range("concurrency", handling.concurrency, 1, MAX_CONCURRENCY)
-    check_range("max_attempts", handling.max_attempts, 1, (1 << 32) - 1)
+    check_range("max_attempts", given.get("max_attempts", 1), 1, (1 << 32) - 1)
     if lists:
         check_range("batch_size", handling.batch_size, 1, MAX_BATCH_SIZE)
         if not isinstance(handling.batch_wait, int | float) or not 0 <= handling.batch_wait <= MAX_BATCH_WAIT:
@@ -48,4 +58,6 @@ def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
         raise ValueError("max_attempts needs a dead_letter_topic: without one, a record is retried until it succeeds")
     if handling.at_most_once and handling.dead_letter_topic:
         raise ValueError("at_most_once cannot have a dead_letter_topic, because it commits each record first")
+    if handling.at_most_once and handling.cancel_on_loss:
+        raise ValueError("at_most_once cannot have cancel_on_loss, because nobody would repeat a cancelled call")
     return handling

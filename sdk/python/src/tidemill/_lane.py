@@ -11,9 +11,9 @@ import grpc
 
 from ._backlog import MAX_REQUEST_RECORDS, Backlog, Batch
 from ._connection import Connection
-from ._errors import Error, is_unimplemented
+from ._errors import Error
 from ._retry import Backoff, log, retry
-from ._writes import Response, write_batch, write_each
+from ._writes import Response, write_batch, write_messages
 from .v1.common_pb2 import Publisher
 from .v1.messages_pb2 import InitPublisherRequest
 
@@ -22,8 +22,6 @@ REFRESH_AFTER = 60.0
 MIN_ATTEMPT_TIMEOUT = 5.0
 MAX_IN_FLIGHT = 4
 MAX_SEQUENCE = 32_766
-# How long a lane uses Publish after a broker has refused PublishBatch.
-FALLBACK_TIME = 60.0
 
 
 @dataclass(slots=True)
@@ -35,8 +33,6 @@ class _Flight:
     deadline: float
     attempt: "asyncio.Task[Response | Error] | None" = None
     """The last attempt, until its result has been evaluated."""
-    batched: bool = False
-    """Whether that attempt uses PublishBatch."""
     after_previous: bool = False
 
 
@@ -55,7 +51,7 @@ class Lane:
         self.last_error: Error | None = None
         self._publisher: Publisher | None = None
         self._latest = Publisher()  # From the broker. It routes the requests that follow others.
-        self._valid_until = self._fallback_until = 0.0
+        self._valid_until = 0.0
 
     async def deliver(self) -> None:
         """Give each record of the oldest batch its result. That batch may be split first."""
@@ -78,7 +74,7 @@ class Lane:
 
     def send_more(self) -> None:
         """Send the batches that are large enough behind those in flight."""
-        while 0 < len(self._flights) < MAX_IN_FLIGHT and not self._failed and self._can_batch():
+        while 0 < len(self._flights) < MAX_IN_FLIGHT and not self._failed and not self._is_queue:
             previous, now = self._flights[-1], time.monotonic()
             if previous.publisher.sequence >= MAX_SEQUENCE or not (batch := self.backlog.following(previous.batch)):
                 return
@@ -114,15 +110,12 @@ class Lane:
             self._fail(batch, closed_error(self.last_error))
         return total - unknown, unknown
 
-    def _can_batch(self) -> bool:
-        return not self._is_queue and time.monotonic() >= self._fallback_until
-
     async def _start(self) -> bool:
         """With nothing in flight, send the oldest batch. Return False if it has failed instead."""
         batch, now = self.backlog.first(), time.monotonic()
         if batch.deadline is None:
             expired = bisect_left(batch.accepted_at, now - self._timeout)
-            count = expired or (len(batch.items) if self._can_batch() else MAX_REQUEST_RECORDS)
+            count = expired or (MAX_REQUEST_RECORDS if self._is_queue else len(batch.items))
             if count < len(batch.items):
                 batch = self.backlog.split(count)
             batch.deadline = now if expired else now + self._timeout
@@ -152,16 +145,16 @@ class Lane:
         self._publisher = self._latest = response.publisher
 
     def _send(self, flight: _Flight, *, after_previous: bool = False) -> None:
-        self._valid_until, flight.batched, flight.after_previous = 0.0, self._can_batch(), after_previous
+        self._valid_until, flight.after_previous = 0.0, after_previous
         flight.attempt = asyncio.create_task(self._attempt(flight))
 
     async def _attempt(self, flight: _Flight) -> Response | Error:
         request = self._connection, self.backlog.target, flight.batch.items, flight.publisher
         try:
-            if flight.batched:
-                response = await write_batch(*request, flight.after_previous, _left(flight.deadline))
+            if self._is_queue:
+                response = await write_messages(*request, _left(flight.deadline))
             else:
-                response = await write_each(*request, _left(flight.deadline))
+                response = await write_batch(*request, flight.after_previous, _left(flight.deadline))
         except Exception as error:
             self._failed = True
             return _as_error(error)
@@ -173,22 +166,17 @@ class Lane:
         backoff = Backoff()
         while True:
             assert flight.attempt
-            result = await flight.attempt
-            worst = self._evaluate(flight, result)
-            if not _is_refused(flight, result):
-                if worst is None or not worst.retryable:
-                    return worst
-                # An attempt with `after_previous` has probably failed only because its predecessor did.
-                if not flight.after_previous and not await backoff.pause(worst, deadline=flight.deadline):
-                    return worst
+            worst = self._evaluate(flight, await flight.attempt)
+            if worst is None or not worst.retryable:
+                return worst
+            # An attempt with `after_previous` has probably failed only because its predecessor did.
+            if not flight.after_previous and not await backoff.pause(worst, deadline=flight.deadline):
+                return worst
             self._send(flight)
 
     def _evaluate(self, flight: _Flight, result: Response | Error) -> Error | None:
         """Report the records that an attempt has written, and return the error that decides about a retry."""
         batch, flight.attempt = flight.batch, None
-        if _is_refused(flight, result):
-            self._fallback_until = time.monotonic() + FALLBACK_TIME
-            return None
         if isinstance(result, Error):
             batch.errors = dict.fromkeys(batch.left, result)
         else:
@@ -236,11 +224,6 @@ def closed_error(cause: Error | None) -> Error:
     """Return the error of a record that the limit for closing has cut short."""
     text = "the client was closed before the record was confirmed"
     return Error("DEADLINE_EXCEEDED", f"{text}; the last error was: {cause}" if cause else text, retryable=True)
-
-
-def _is_refused(flight: _Flight, result: Response | Error) -> bool:
-    """Return whether the attempt has had no effect, because the broker is too old for PublishBatch."""
-    return flight.batched and isinstance(result, Error) and is_unimplemented(result)
 
 
 def _as_error(error: Exception) -> Error:

@@ -97,7 +97,7 @@ class ReadOptions(_StreamOptions, total=False):
     offset: int | None
     """The first offset to read. It needs a `partition`."""
     until_end: bool
-    """End where the partitions ended at the start, instead of reading for ever. It needs brokers of version 0.5.0."""
+    """End where the partitions ended at the start, instead of reading for ever."""
 
 
 class ConsumeOptions(_StreamOptions, total=False):
@@ -129,11 +129,16 @@ class HandlerOptions(ConsumeOptions, total=False):
     concurrency: int
     """How many partitions are handled at once, each in order: 1 to 10,000. The default is 1."""
     dead_letter_topic: str | None
-    """An existing topic for the records that the handler rejects, or fails on `max_attempts` times."""
+    """An existing topic for the records that the handler rejects, keeps failing on, or crashes on."""
     max_attempts: int | None
-    """How often the handler gets a record before it becomes a dead letter. The default is 5."""
+    """How often the handler gets a record before it becomes a dead letter, even during an outage.
+
+    The default is 5, and more while the broker sees that all records fail. Setting it gives up that protection.
+    """
     at_most_once: bool
     """Commit each record or list before its handler runs, and never retry it."""
+    cancel_on_loss: bool
+    """If a partition is lost, cancel its running asyncio handler, and set `record.cancelled` for a blocking one."""
 
 
 class BatchOptions(HandlerOptions, total=False):

@@ -1,7 +1,6 @@
 """Reads a topic without a group, for the iterators of both clients."""
 
 import asyncio
-import time
 from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
@@ -9,16 +8,17 @@ from datetime import datetime
 from typing import TypeAlias
 
 from ._assignment import CHUNK, Assignment
-from ._connection import Connection, Stubs
+from ._connection import Connection
 from ._consume_stream import ConsumeStream
 from ._consumer import log_gap, log_unreadable, start_at
-from ._errors import Error, is_unimplemented
+from ._errors import Error
+from ._member import Member
 from ._options import MAX_PARTITION, check_range
-from ._records import Gap, Record, Unreadable, decode_gap, decode_record, decode_unreadable
-from ._retry import Reopening, stream_closed, warn_of_recreation
+from ._records import Gap, Record, Unreadable
+from ._retry import Reopening
 from ._stop import Stop, wait_for_event
 from ._stored import CODECS
-from .v1.messages_pb2 import ConsumeRequest, ConsumeResponse, ConsumeStreamStart, PartitionOffset
+from .v1.messages_pb2 import ConsumeRequest, ConsumeStreamStart, PartitionOffset
 
 Item: TypeAlias = list[Record] | Gap | Unreadable
 
@@ -98,8 +98,6 @@ class Reader:
 
         with self._stop._calling(close_soon):
             while not self._stop.is_set() and (error := await self._follow()):
-                if is_unimplemented(error):
-                    error = await self._follow_older_broker()
                 if not self._reopening.can_cure(error):
                     raise error
                 await self._reopening.pause(error, self._stop)
@@ -120,7 +118,7 @@ class Reader:
 
         def note(news: Assignment | Unreadable) -> None:
             ready[news if isinstance(news, Assignment) else news.partition] = news
-            if isinstance(news, Assignment) and news.ended:
+            if isinstance(news, Assignment) and news.over.is_set():
                 self._offsets.pop(news.partition, None)
                 self._ends.pop(news.partition, None)
             arrived.set()
@@ -132,7 +130,8 @@ class Reader:
             until_end=self._until_end,
             ends=self._positions(self._ends),
         )
-        stream = ConsumeStream(self._connection, start, note, note)
+        member = Member()
+        stream = ConsumeStream(self._connection, member, start, note, note)
         try:
             with stream.ended._calling(arrived.set):
                 while ready or not stream.ended.is_set():
@@ -142,7 +141,7 @@ class Reader:
                         await self._offer(news)
                     elif await self._take_turn(news):
                         note(news)
-            for assignment in stream.assignments.values():
+            for assignment in member.assignments.values():
                 self._offsets[assignment.partition] = assignment.processed
                 if assignment.until is not None:
                     self._ends[assignment.partition] = assignment.until
@@ -162,42 +161,3 @@ class Reader:
             assignment.advance(rows[-1][0] + 1)
             assignment.settle()
         return assignment.has_work()
-
-    async def _follow_older_broker(self) -> Error:
-        if self._until_end:
-            return Error("UNSUPPORTED", "until_end needs brokers of version 0.5.0 or later")
-
-        async def receive(stubs: Stubs) -> None:
-            call = stubs.messages.Consume(self._request())
-            if self._start_at.latest:
-                # `Consume` does not tell where it starts, and a later stream must not skip what arrives until then.
-                self._start_at.timestamp_ms = round(time.time() * 1000)
-            try:
-                # Without a group there is no window, so this must not read ahead.
-                async for response in call:
-                    self._reopening.reset()
-                    await self._offer_response(response)
-            finally:
-                call.cancel()
-
-        try:
-            await self._connection.call(receive)
-        except Error as error:
-            return error
-        return stream_closed()
-
-    async def _offer_response(self, response: ConsumeResponse) -> None:
-        for topic in response.recreated_topics:
-            warn_of_recreation(topic)
-            self._offsets.clear()
-        for missing in response.gaps:
-            if self._partition in (None, missing.partition):
-                self._offsets[missing.partition] = missing.gap.to
-                await self._offer(decode_gap(missing.topic, missing.partition, missing.gap))
-        for failure in response.failures:
-            if self._partition in (None, failure.partition):
-                await self._offer(decode_unreadable(failure))
-        if records := [decode_record(raw) for raw in response.records if self._partition in (None, raw.partition)]:
-            for record in records:
-                self._offsets[record.partition] = max(self._offsets.get(record.partition, 0), record.offset + 1)
-            await self._offer(records)

@@ -32,8 +32,25 @@ class _WithHeaders:
         return None if value is None else value.decode(errors="replace")
 
 
+class Cancellation(threading.Event):
+    """An event that can be pickled. The copy does not follow the original."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Cancellation, (), {"_flag": self.is_set()}
+
+
+class _Cancellable(_WithHeaders):
+    # It is no field, so it costs nothing for a record that lacks it, and `asdict` and comparisons leave it out.
+    __slots__ = ("_cancelled",)
+
+    @property
+    def cancelled(self) -> threading.Event:
+        """With `cancel_on_loss`, set if the partition is lost during this call, so the handler should return."""
+        return getattr(self, "_cancelled", None) or Cancellation()
+
+
 @dataclass(slots=True)
-class Record(_WithHeaders):
+class Record(_Cancellable):
     """A record of a topic. A missing key or value is None, which differs from an empty one."""
 
     topic: str

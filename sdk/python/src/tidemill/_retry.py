@@ -17,17 +17,24 @@ log = logging.getLogger("tidemill")
 
 FIRST_DELAY = 0.05
 MAX_DELAY = 2.0
+# A member must resume within its session of a few seconds.
+HURRIED_DELAY = 0.5
+HURRY_TIME = 10.0
 WAITING_LOG_INTERVAL = 10.0
 
 
 class Backoff:
     """Delays that double up to a limit, with jitter."""
 
-    def __init__(self) -> None:
-        self._limit = FIRST_DELAY
+    def __init__(self, *, hurry: bool = False) -> None:
+        """With `hurry`, the delays stay short for a while."""
+        self._limit, self._hurry_time, self._started = FIRST_DELAY, HURRY_TIME if hurry else 0.0, math.inf
 
     def next(self) -> float:
         """Return the next delay in seconds."""
+        self._started = min(self._started, now := time.monotonic())
+        if now - self._started < self._hurry_time:
+            self._limit = min(self._limit, HURRIED_DELAY)
         delay = random.uniform(max(self._limit / 2, FIRST_DELAY), self._limit)
         self._limit = min(self._limit * 2, MAX_DELAY)
         return delay
@@ -57,6 +64,10 @@ class Attempts:
             self._place, self.count, self.backoff = place, 0, Backoff()
         self.count += 1
 
+    def are_for(self, topic: str, partition: int, offset: int) -> bool:
+        """Return whether they belong to this record."""
+        return (topic, partition, offset) == self._place
+
 
 class Reopening:
     """Decides whether and when a consumer or worker opens its next stream."""
@@ -65,17 +76,20 @@ class Reopening:
         self._tally = tally
         self._wait_for_creation, self._backoff, self._logged_at = wait_for_creation, Backoff(), -math.inf
 
-    def reset(self) -> None:
+    def reset(self, *, hurry: bool = False) -> None:
         """Start with a short delay again, because a stream has worked."""
-        self._backoff = Backoff()
+        self._backoff = Backoff(hurry=hurry)
 
     def can_cure(self, error: Error) -> bool:
         """Return whether another stream can succeed."""
         return error.retryable or is_renewal(error) or self._awaits_creation(error)
 
-    async def pause(self, error: Error, stop: Stop) -> None:
-        """Wait before the next stream, and count it."""
-        await self.wait(error, stop)
+    async def pause(self, error: Error, stop: Stop, *, at_once: bool = False) -> None:
+        """Wait before the next stream unless it is due `at_once`, and count it."""
+        if not at_once:
+            await self.wait(error, stop)
+        elif not is_renewal(error):
+            log.warning("resuming: %s", error)
         if not stop.is_set() and not is_renewal(error):
             self._tally.add("reconnects")
 

@@ -53,10 +53,14 @@ class Slots:
         self._aside += 1
         self._start(run)
 
+    def is_busy(self) -> bool:
+        """Return whether a job is running."""
+        return bool(self._busy or self._aside)
+
     async def join(self) -> None:
         """Drop the jobs that have not started, and wait for the others."""
         self.clear()
-        while self._busy or self._aside:
+        while self.is_busy():
             await wait_for_event(self._finished)
 
     def cancel(self) -> None:

@@ -1,17 +1,16 @@
-"""One Consume stream, and how far its records have been handled."""
+"""One Consume stream of a transformation, and how far its records have been handled."""
 
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from itertools import takewhile
 
 from ._connection import Connection, Stubs
 from ._errors import Error
 from ._records import Record, decode_record
 from ._retry import stream_closed
 from ._stop import Stop, cancel, wait_for_event
-from .v1.messages_pb2 import ConsumeRequest, ConsumeResponse, PartitionOffset
+from .v1.messages_pb2 import ConsumeRequest, ConsumeResponse
 
 
 class Batch:
@@ -33,17 +32,6 @@ class Batch:
     def current(self) -> Record:
         """Return the first unhandled record."""
         return decode_record(self.response.records[self.handled])
-
-    def next_list(self, size: int) -> list[Record]:
-        """Return up to `size` unhandled records that follow each other and have the same partition."""
-        raws = self.response.records[self.handled : self.handled + size]
-        place = raws[0].topic, raws[0].partition
-        return [decode_record(raw) for raw in takewhile(lambda raw: (raw.topic, raw.partition) == place, raws)]
-
-    def pending(self, handled: int) -> list[PartitionOffset]:
-        """Return each partition's first offset after that many records of the response."""
-        first = {(raw.topic, raw.partition): raw.offset for raw in reversed(self.response.records[handled:])}
-        return [PartitionOffset(topic=topic, partition=index, offset=at) for (topic, index), at in first.items()]
 
 
 class Stream:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
 
+from ._errors import is_fatal
 from ._runtime import Runtime
 from ._stop import Stop
 
@@ -38,6 +39,8 @@ def _refuse_coroutine(result: T) -> T:
 class ThreadCaller(abc.ABC):
     """Runs the application's code outside the library's loop."""
 
+    can_cancel = False
+
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
 
@@ -65,7 +68,7 @@ class CallingThread(ThreadCaller):
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
-        self._reply: asyncio.Future[tuple[Any, Exception | None]] | None = None
+        self._reply: asyncio.Future[tuple[Any, BaseException | None]] | None = None
         self._abandoned = False
 
     async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -76,8 +79,10 @@ class CallingThread(ThreadCaller):
 
         def job() -> None:
             try:
-                outcome: tuple[Any, Exception | None] = call_blocking(function, *arguments), None
-            except Exception as error:
+                outcome: tuple[Any, BaseException | None] = call_blocking(function, *arguments), None
+            except BaseException as error:
+                if not isinstance(error, Exception) and (self._runtime.forked or not is_fatal(error)):
+                    raise
                 outcome = None, error
             self._runtime.soon(lambda: None if reply.done() else reply.set_result(outcome))
 

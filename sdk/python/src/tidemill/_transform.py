@@ -10,11 +10,10 @@ from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from ._consumer import Consumer
 from ._encoding import Encoder, Outgoing, publish_request
 from ._errors import Error
-from ._fallback import Sequential
-from ._records import Output, Record
-from ._retry import log, retry
+from ._records import Action, Output, Record, decode_gap, decode_unreadable
+from ._retry import Attempts, log, retry, warn_of_recreation
 from ._stop import Stop
-from ._stream import Stream, open_stream
+from ._stream import Batch, Stream, open_stream
 from .v1 import transactions_pb2 as pb
 from .v1.common_pb2 import Transaction
 from .v1.messages_pb2 import PublishRequest
@@ -41,7 +40,7 @@ class Transformer:
         self._connection: Connection = consumer.connection
         self._transaction = Transaction()
         self._outputs: list[Outgoing] = []
-        self._reopening, self._sequential = consumer.reopening, Sequential(consumer, self._apply)
+        self._reopening = consumer.reopening
 
     async def run(self, stop: Stop) -> None:
         """Transform until the stop, or until an error that no new transaction can cure."""
@@ -64,8 +63,8 @@ class Transformer:
     async def _follow(self, stream: Stream, stop: Stop) -> Error | None:
         while batch := await stream.next():
             self._outputs = []
-            await self._sequential.report(batch)
-            if not await self._sequential.handle(stream, batch) or not batch.response.token:
+            await self._report(batch)
+            if not await self._handle(stream, batch) or not batch.response.token:
                 continue
             try:
                 for request in _requests(self._outputs):
@@ -79,6 +78,37 @@ class Transformer:
             self._connection.tally.add("published", len(self._outputs))
             self._reopening.reset()
         return stream.error
+
+    async def _report(self, batch: Batch) -> None:
+        """Pass on what a response has besides records."""
+        consumer = self._consumer
+        for topic in batch.response.recreated_topics:
+            warn_of_recreation(topic)
+        for missing in batch.response.gaps:
+            await consumer.caller.call(consumer.on_gap, decode_gap(missing.topic, missing.partition, missing.gap))
+        for failure in batch.response.failures:
+            await consumer.caller.call(consumer.on_unreadable, decode_unreadable(failure))
+
+    async def _handle(self, stream: Stream, batch: Batch) -> bool:
+        """Transform a response until it is finished or the stream ends, and return whether it is finished."""
+        consumer, attempts = self._consumer, Attempts()
+
+        def records() -> Iterator[Record]:
+            for record in batch.remaining(stream.ended):
+                yield record
+                consumer.tally.add("handled")
+
+        while batch.handled < batch.size and not stream.ended.is_set():
+            try:
+                await consumer.caller.each(self._apply, records())
+            except Exception as error:
+                if await consumer.evaluate(error, batch.current(), attempts) is Action.SKIP:
+                    batch.handled += 1
+                    continue
+                await stream.ended.wait(attempts.backoff.next())
+                if batch.response.revoked or stream.is_revoking():
+                    stream.end(Error("FENCED_MEMBER", "a rebalance waits for a record that fails", retryable=True))
+        return batch.handled == batch.size
 
     def _apply(self, record: Record) -> Awaitable[None] | None:
         def keep(outputs: Iterable[Output]) -> None:

@@ -1,11 +1,11 @@
-"""The three methods with which a lane writes, and their responses in one form."""
+"""The two methods with which a lane writes, and their responses in one form."""
 
 from collections.abc import Iterable, Sequence
 from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from ._connection import Connection
-from ._encoding import Target, publish_request
+from ._encoding import Target
 from ._errors import Error
 from ._results import Outcome
 from .v1.common_pb2 import Publisher
@@ -32,22 +32,15 @@ async def write_batch(
     return _checked(_expand(response, len(items)), len(items), response)
 
 
-async def write_each(
+async def write_messages(
     connection: Connection, target: Target, items: list[bytes], publisher: Publisher, timeout: float
 ) -> Response:
-    """Call Send for a queue, and Publish for a topic."""
-    name, is_queue, partition = target
-    response: Any
-    if is_queue:
-        send = SendRequest(queue=name, publisher=publisher)
-        send.MergeFromString(b"".join(items))
-        response = await connection.call(lambda s: s.queues.Send(send, timeout=timeout))
-    else:
-        publish = publish_request(name, items, partition)
-        publish.publisher.CopyFrom(publisher)
-        response = await connection.call(lambda s: s.messages.Publish(publish, timeout=timeout))
+    """Call Send."""
+    request = SendRequest(queue=target[0], publisher=publisher)
+    request.MergeFromString(b"".join(items))
+    response = await connection.call(lambda s: s.queues.Send(request, timeout=timeout))
     outcomes: list[Outcome] = [
-        Error.from_item(own.error) if own.HasField("error") else (own.partition, own.offset, own.id if is_queue else "")
+        Error.from_item(own.error) if own.HasField("error") else (own.partition, own.offset, own.id)
         for own in response.results
     ]
     return _checked(outcomes, len(items), response)

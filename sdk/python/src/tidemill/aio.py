@@ -239,6 +239,8 @@ async def _read(reader: Reader, stop: Stop) -> AsyncGenerator[Record, None]:
 
 
 class _InLoop:
+    can_cancel = True
+
     async def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
         result = function(*arguments)
         return await result if inspect.isawaitable(result) else result

@@ -37,7 +37,7 @@ class Transport(Watched):
         self._links: weakref.WeakSet[Link] = weakref.WeakSet()
         self._waiting: list[Call] = []
         self._dialing: asyncio.Task[None] | None = None
-        self._backoff, self._retry_at, self._failure = Backoff(), 0.0, ""
+        self._backoff, self._retry_at, self._failure = Backoff(hurry=True), 0.0, ""
 
     @property
     def closed(self) -> bool:
@@ -117,7 +117,7 @@ class Transport(Watched):
         else:
             index = self._servers.index(link.server)
             self._servers = self._servers[index:] + self._servers[:index]
-            self._link, self._backoff = link, Backoff()
+            self._link, self._backoff = link, Backoff(hurry=True)
             self._set(grpc.ChannelConnectivity.READY)
         self._dialing, waiting, self._waiting = None, self._waiting, []
         for call in waiting:
