@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests of the library and of the HTTP service with the oldest and the newest gRPC and protobuf that the module allows.
+# It then tests the OpenTelemetry module.
 # TIDEMILL_BIN names the binary, and DIR gets a copy of the sources for each run.
 set -euo pipefail
 [[ $# == 1 ]] || { echo "usage: sdk/go/hosts/check.sh DIR" >&2; exit 2; }
@@ -23,3 +24,4 @@ for versions in oldest newest; do
     go -C "$copy/hosts" vet -mod=mod ./...
     go -C "$copy/hosts" test -count=1 -vet=off ./...
 done
+go -C tidemillotel test -count=1 .
