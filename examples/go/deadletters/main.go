@@ -26,7 +26,7 @@ func handle(_ context.Context, record tidemill.ConsumedRecord) error {
 }
 
 func consume(ctx context.Context, client *tidemill.Client, topic, group string) error {
-	config := tidemill.ConsumeConfig{Topics: []string{topic}, Group: group, DeadLetterTopic: topic + "-dead", MaxAttempts: 1000}
+	config := tidemill.ConsumeConfig{Topics: []string{topic}, Group: group, DeadLetterTopic: topic + "-dead"}
 	return client.Consume(ctx, config, handle)
 }
 

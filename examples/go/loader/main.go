@@ -39,7 +39,6 @@ func load(ctx context.Context, client *tidemill.Client, topic, group string) err
 		BatchWait:       200 * time.Millisecond,
 		Concurrency:     8,
 		DeadLetterTopic: topic + "-dead",
-		MaxAttempts:     1000,
 	}, store)
 }
 
