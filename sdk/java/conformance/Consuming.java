@@ -8,6 +8,8 @@ import dev.tidemill.RecordReader;
 import dev.tidemill.Subscription;
 import java.io.BufferedReader;
 import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
@@ -85,6 +87,7 @@ final class Consuming {
     arguments.ifText("name", options::name);
     arguments.ifText("instance", options::instance);
     arguments.ifFlag("at_most_once", options::atMostOnce);
+    arguments.ifFlag("cancel_on_loss", options::cancelOnLoss);
     return inGroup(options.onGap(Consuming::printGap));
   }
 
@@ -94,7 +97,13 @@ final class Consuming {
       if (arguments.flag("report_starts")) {
         new Event("started").withPlace(records.get(0)).with("running", now).print();
       }
-      script.sleep();
+      sleep(records);
+      if (script.contains(records, "crash_value")) {
+        throw new StackOverflowError("the handler was told to crash");
+      } else if (arguments.has("fail_file") && Files.exists(Path.of(arguments.text("fail_file")))) {
+        new Event("failed").with(records.get(0)).print();
+        throw new IOException("the handler was told to fail while a file exists");
+      }
       for (Received record : records) {
         if (script.shouldFail(record)) {
           new Event("failed").with(record).print();
@@ -107,6 +116,15 @@ final class Consuming {
       records.forEach(record -> new Event("handled").with(record).print());
     } finally {
       running.decrementAndGet();
+    }
+  }
+
+  private void sleep(List<Received> records) throws InterruptedException {
+    try {
+      script.sleep(records);
+    } catch (InterruptedException cancelled) {
+      new Event("cancelled").withPlace(records.get(0)).print();
+      throw cancelled;
     }
   }
 

@@ -35,7 +35,7 @@ public final class Main {
       exit(roles, 1);
     } catch (Exception error) {
       error.printStackTrace();
-      exit(roles, 2);
+      exit(roles, error.getCause() instanceof StackOverflowError ? 42 : 2);
     }
   }
 

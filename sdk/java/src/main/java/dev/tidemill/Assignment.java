@@ -1,18 +1,30 @@
 package dev.tidemill;
 
+import tidemill.v1.FailedRecord;
 import tidemill.v1.PartitionAction;
+import tidemill.v1.PartitionAssignment;
+import tidemill.v1.PartitionDelivery;
 import tidemill.v1.PartitionUpdate;
+import tidemill.v1.ResumedAssignment;
 
 /**
  * One period in which a consumer reads a partition. The consumer's monitor guards its fields,
  * except that those of a turn belong to that turn while the assignment is busy.
  */
 final class Assignment {
+  /** Whether a record that has used up its attempts becomes a dead letter. */
+  enum Verdict {
+    AWAITED,
+    GIVE_UP,
+    RETRY
+  }
+
   final long id;
   final TopicPartition source;
+  private final PartitionAssignment assigned;
 
   // The state of the turns.
-  final Backlog backlog;
+  Backlog backlog;
   Retry retry;
   // The records before this offset were in a list that failed, and are passed one by one.
   long singlesUntil;
@@ -24,6 +36,8 @@ final class Assignment {
   boolean deadLetterDue;
   // Only the turn writes it, and the stream's thread reads it at any time.
   volatile long processed = -1;
+  // The turn sets it, and the next update clears it.
+  volatile boolean succeeded;
 
   volatile boolean paused;
   volatile boolean revoked;
@@ -34,22 +48,84 @@ final class Assignment {
   // The action with which the broker was told to stop delivering, or null while it delivers.
   PartitionAction held;
   long rewinds;
-  long committed = -1;
+  long committed;
+  Verdict verdict;
+  // With cancelOnLoss: the thread of the running call, or null.
+  Thread handler;
 
+  // It gets the deliveries. While a turn outlives its stream, that turn keeps the earlier backlog.
+  private volatile Backlog incoming;
+  private long received;
   private long reported = -1;
   private int failures;
   private String error;
   private long failingAt = -1;
+  private FailedRecord.Builder failed;
+  private long exhaustedAt;
 
-  Assignment(long id, TopicPartition source) {
-    this.id = id;
-    this.source = source;
+  Assignment(PartitionAssignment assigned) {
+    this.assigned = assigned;
+    id = assigned.getId();
+    source = new TopicPartition(assigned.getTopic(), assigned.getPartition());
+    committed = assigned.getOffset();
     backlog = new Backlog(source);
+    incoming = backlog;
   }
 
   /** Returns whether a further call may start. */
   boolean active() {
-    return !paused && !revoked && !ended;
+    return !paused && !revoked && !ended && backlog == incoming;
+  }
+
+  /** Returns whether it has a running handler, or progress that is not committed. */
+  boolean unfinished() {
+    return busy || processed > committed;
+  }
+
+  boolean released() {
+    return held == PartitionAction.PARTITION_ACTION_RELEASE;
+  }
+
+  void receive(PartitionDelivery delivery) {
+    received = Math.max(received, delivery.getNextOffset());
+    incoming.add(delivery);
+  }
+
+  /** Forgets the records, and what the broker was told. A resumed stream starts without both. */
+  void streamEnded() {
+    if (held == PartitionAction.PARTITION_ACTION_BACK_OFF) {
+      backOff = true;
+    }
+    held = null;
+    rewinds = 0;
+    reported = -1;
+    decide(exhaustedAt, false);
+    incoming = new Backlog(source);
+    if (!busy) {
+      changeBacklog();
+    }
+  }
+
+  /** Between turns: continues with the current stream's records, after the processed ones. */
+  void changeBacklog() {
+    if (backlog != incoming) {
+      incoming.follow(backlog, processed);
+      dropRecords();
+      backlog = incoming;
+    }
+  }
+
+  void dropRecords() {
+    backlog.clear();
+    listDue = null;
+    deadLetterDue = false;
+  }
+
+  ResumedAssignment resumed() {
+    long position = Math.max(processed, assigned.getOffset());
+    var resumed = ResumedAssignment.newBuilder().setId(id).setGrant(assigned.getGrant());
+    resumed.setProcessed(position).setReceived(Math.max(received, position));
+    return resumed.setRevoked(revoked).build();
   }
 
   /** Takes the progress from the backlog. */
@@ -67,8 +143,28 @@ final class Assignment {
     failingAt = retryOffset;
   }
 
+  /** Notes a failed call for one record, from which the broker can recognise an outage. */
+  void callFailed(long offset) {
+    if (failed == null || failed.getOffset() != offset) {
+      failed = FailedRecord.newBuilder().setOffset(offset);
+    }
+    failed.setCalls(failed.getCalls() + 1);
+  }
+
+  /** Asks for a verdict on the record of the last failed call, unless its stream has ended. */
+  void exhausted() {
+    verdict = backlog == incoming ? Verdict.AWAITED : Verdict.RETRY;
+    exhaustedAt = failed.getOffset();
+  }
+
+  void decide(long offset, boolean giveUp) {
+    if (verdict == Verdict.AWAITED && offset == exhaustedAt) {
+      verdict = giveUp ? Verdict.GIVE_UP : Verdict.RETRY;
+    }
+  }
+
   boolean unreported() {
-    return failures > 0 || processed > reported;
+    return failures > 0 || processed > reported || succeeded;
   }
 
   /** Returns the progress and failures since the last update. */
@@ -83,6 +179,14 @@ final class Assignment {
       update.setFailures(failures).setError(error);
       update.setFailing(failingAt >= 0 && failingAt >= reported);
       failures = 0;
+    }
+    if (succeeded) {
+      succeeded = false;
+      update.setSucceeded(true);
+    }
+    if (failed != null) {
+      update.setFailed(failed.setExhausted(verdict == Verdict.AWAITED));
+      failed = null;
     }
     return update;
   }

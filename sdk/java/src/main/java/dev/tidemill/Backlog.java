@@ -23,6 +23,8 @@ final class Backlog {
   private long decodedTo = -1;
   private long deliveredTo = -1;
   private long gapsTo;
+  private long skipTo;
+  private boolean isolated;
 
   private record Arrival(PartitionDelivery delivery, Deadline time) {}
 
@@ -32,6 +34,17 @@ final class Backlog {
 
   void add(PartitionDelivery delivery) {
     arrivals.add(new Arrival(delivery, Deadline.in(0)));
+  }
+
+  /** Continues an earlier stream's backlog, which was processed up to this offset. */
+  void follow(Backlog earlier, long processed) {
+    gapsTo = earlier.gapsTo;
+    skipTo = processed;
+  }
+
+  /** Returns whether the broker sends nothing more until the decoded records are processed. */
+  boolean isolated() {
+    return isolated;
   }
 
   /** Returns whether a delivery has records or offsets that are not decoded yet. */
@@ -65,6 +78,7 @@ final class Backlog {
     if (next != null) {
       cursor = new DeliveryCursor(source, next.delivery());
       cursorArrived = next.time();
+      isolated = next.delivery().getIsolated();
       ConsumedGap gap = cursor.gap();
       // After a pause or a back-off, the same gap can arrive again, or a longer one.
       if (gap != null && gap.getGap().getTo() > gapsTo) {
@@ -115,6 +129,9 @@ final class Backlog {
 
   private void decode() {
     Received record = cursor.next();
+    while (record != null && record.offset() < skipTo) {
+      record = cursor.next();
+    }
     if (record == null) {
       deliveredTo = cursor.end();
       decodedTo = deliveredTo;

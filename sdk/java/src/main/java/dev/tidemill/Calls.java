@@ -6,6 +6,8 @@ import java.util.concurrent.CompletionException;
 
 /** Calls a consumer's handler and error callback, and decides what follows a failure. */
 final class Calls {
+  private static final int ATTEMPTS_BEFORE_VERDICT = 5;
+
   final Notices notices;
 
   /** The most records in a list, or 0 for a handler of single records. */
@@ -13,6 +15,7 @@ final class Calls {
 
   final long batchWaitMs;
   final boolean atMostOnce;
+  final boolean cancelOnLoss;
 
   /** Whether a record that has failed is retried before any other. */
   final boolean retriesFirst;
@@ -25,7 +28,8 @@ final class Calls {
   private final Handler<Received> single;
   private final Handler<List<Received>> lists;
   private final ConsumeOptions.ErrorCallback onError;
-  private final int maxAttempts;
+  // Null unless the program has set it.
+  private final Integer maxAttempts;
 
   private Calls(
       Services services,
@@ -41,8 +45,9 @@ final class Calls {
     onError = options.onError;
     batchSize = lists == null ? 0 : options.batchSizeOrDefault();
     batchWaitMs = options.batchWaitMsOrDefault();
-    maxAttempts = options.maxAttemptsOrDefault();
+    maxAttempts = options.maxAttempts;
     atMostOnce = options.atMostOnce;
+    cancelOnLoss = options.cancelOnLoss;
     retriesFirst = lists == null && options.mayCountFailures();
     String topic = options.deadLetterTopic;
     deadLetters =
@@ -109,8 +114,14 @@ final class Calls {
     } else if (decision != ConsumeOptions.Decision.RETRY) {
       throw new CompletionException(failure);
     }
-    retry.givenUp = deadLetters != null && (retry.rejected || retry.attempts >= maxAttempts);
+    boolean usedUp = maxAttempts != null && retry.attempts >= maxAttempts;
+    retry.givenUp = deadLetters != null && (retry.rejected || usedUp);
     return false;
+  }
+
+  /** Returns whether the record becomes a dead letter, unless the broker suspects an outage. */
+  boolean needsVerdict(Retry retry) {
+    return deadLetters != null && maxAttempts == null && retry.attempts >= ATTEMPTS_BEFORE_VERDICT;
   }
 
   private <T> Exception call(Handler<T> handler, T item, int records) {

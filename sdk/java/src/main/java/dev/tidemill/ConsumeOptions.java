@@ -20,7 +20,6 @@ public final class ConsumeOptions {
   private static final int REVOKE_TIMEOUT_MS = 300_000;
   private static final int DEFAULT_BATCH_SIZE = 500;
   private static final long DEFAULT_BATCH_WAIT_MS = 100;
-  private static final int DEFAULT_MAX_ATTEMPTS = 5;
   private static final ErrorCallback LOG_AND_RETRY = ConsumeOptions::logAndRetry;
 
   final ConsumeRequest.Builder request =
@@ -33,13 +32,14 @@ public final class ConsumeOptions {
   ErrorCallback onError = LOG_AND_RETRY;
   Notices notices = Notices.LOGGED;
   boolean atMostOnce;
+  boolean cancelOnLoss;
   // These are null until they are set.
   String deadLetterTopic;
+  Integer maxAttempts;
   private String name;
   private Integer concurrency;
   private Integer batchSize;
   private Long batchWaitMs;
-  private Integer maxAttempts;
 
   private ConsumeOptions() {}
 
@@ -86,7 +86,7 @@ public final class ConsumeOptions {
 
   /**
    * Sets how many partitions are handled at once, each in order and on a thread of its own. The
-   * default is 1, and the limit is 10,000. Brokers before 0.5.0 allow only 1.
+   * default is 1, and the limit is 10,000.
    */
   public ConsumeOptions concurrency(int handlers) {
     concurrency = (int) Checks.range("concurrency", handlers, 1, 10_000);
@@ -107,14 +107,17 @@ public final class ConsumeOptions {
 
   /**
    * Copies a record to this existing topic and continues, once the handler has thrown {@link
-   * Job.Reject} for it or has used up {@link #maxAttempts}.
+   * Job.Reject} for it, or has failed for it five times outside an outage.
    */
   public ConsumeOptions deadLetterTopic(String topic) {
     deadLetterTopic = Checks.notEmpty("deadLetterTopic", topic);
     return this;
   }
 
-  /** Sets after how many failed calls a record becomes a dead letter. The default is 5. */
+  /**
+   * Makes a record a dead letter after exactly this many failed calls, even during an outage.
+   * Without it, a record is retried for as long as the broker sees other records fail too.
+   */
   public ConsumeOptions maxAttempts(int attempts) {
     maxAttempts = (int) Checks.range("maxAttempts", attempts, 1, Integer.MAX_VALUE);
     return this;
@@ -142,6 +145,15 @@ public final class ConsumeOptions {
   /** Commits each record or list before the handler gets it, and never retries it. */
   public ConsumeOptions atMostOnce() {
     atMostOnce = true;
+    return this;
+  }
+
+  /**
+   * Interrupts a running handler when its partition is lost, because another member may then have
+   * it. The result of that call is ignored. By default the handler finishes.
+   */
+  public ConsumeOptions cancelOnLoss() {
+    cancelOnLoss = true;
     return this;
   }
 
@@ -195,10 +207,6 @@ public final class ConsumeOptions {
     return Objects.requireNonNullElse(batchWaitMs, DEFAULT_BATCH_WAIT_MS);
   }
 
-  int maxAttemptsOrDefault() {
-    return Objects.requireNonNullElse(maxAttempts, DEFAULT_MAX_ATTEMPTS);
-  }
-
   ConsumeRequest toRequest() {
     Checks.notEmpty("group", request.getGroup());
     String given = name == null && !request.getInstance().isEmpty() ? request.getInstance() : name;
@@ -209,6 +217,7 @@ public final class ConsumeOptions {
   void checkForConsumer(boolean lists) {
     Checks.that(lists || batchSize == null, "batchSize applies only to consumeBatches");
     Checks.that(lists || batchWaitMs == null, "batchWait applies only to consumeBatches");
+    Checks.that(!(cancelOnLoss && atMostOnce), "cancelOnLoss cannot be combined with atMostOnce");
     if (deadLetterTopic == null) {
       Checks.that(maxAttempts == null, "maxAttempts requires deadLetterTopic");
       return;
@@ -224,6 +233,7 @@ public final class ConsumeOptions {
     Checks.that(deadLetterTopic == null, "deadLetterTopic does not apply to transform");
     Checks.that(maxAttempts == null, "maxAttempts does not apply to transform");
     Checks.that(!atMostOnce, "atMostOnce does not apply to transform");
+    Checks.that(!cancelOnLoss, "cancelOnLoss does not apply to transform");
     checkForConsumer(false);
   }
 

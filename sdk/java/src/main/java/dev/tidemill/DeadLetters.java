@@ -2,12 +2,9 @@ package dev.tidemill;
 
 import io.grpc.StatusRuntimeException;
 import tidemill.v1.PublishDeadLetterRequest;
-import tidemill.v1.PublishRequest;
 
 /** Copies the records that a consumer gives up to its dead-letter topic. */
 final class DeadLetters {
-  private static final String RESERVED_PREFIX = "tidemill-";
-
   private final Stubs stubs;
   private final Tally tally;
   private final String group;
@@ -61,40 +58,6 @@ final class DeadLetters {
             .setAttempts(retry.attempts)
             .setRejected(retry.rejected)
             .setError(retry.error);
-    try {
-      return !stubs.messages(Stubs.TIMEOUT_MS).publishDeadLetter(request.build()).getGone();
-    } catch (StatusRuntimeException failure) {
-      if (!TidemillException.from(failure).unimplemented()) {
-        throw failure;
-      }
-    }
-    // The call fails if its only record does.
-    stubs.messages(Stubs.TIMEOUT_MS).publish(ownCopy(record, retry));
-    return true;
-  }
-
-  /** Builds the dead letter for a broker that cannot do that itself. */
-  private PublishRequest ownCopy(Received record, Retry retry) {
-    var request = PublishRequest.newBuilder().setTopic(topic);
-    var copy = request.addRecordsBuilder();
-    copy.setTimestampMs(Math.max(0, record.timestamp().toEpochMilli()));
-    if (record.key != null) {
-      copy.setKey(record.key);
-    }
-    if (record.value != null) {
-      copy.setValue(record.value);
-    }
-    record.headers.stream()
-        .filter(header -> !header.getKey().startsWith(RESERVED_PREFIX))
-        .forEach(copy::addHeaders);
-    String reason = retry.rejected ? "rejected" : "max-deliveries";
-    copy.addHeaders(Message.textHeader("tidemill-origin-queue", group))
-        .addHeaders(Message.textHeader("tidemill-origin-topic", record.topic()))
-        .addHeaders(Message.textHeader("tidemill-origin-partition", "" + record.partition()))
-        .addHeaders(Message.textHeader("tidemill-origin-offset", "" + record.offset()))
-        .addHeaders(Message.textHeader("tidemill-deliveries", "" + retry.attempts))
-        .addHeaders(Message.textHeader("tidemill-dead-letter-reason", reason))
-        .addHeaders(Message.textHeader("tidemill-last-error", retry.error));
-    return request.build();
+    return !stubs.messages(Stubs.TIMEOUT_MS).publishDeadLetter(request.build()).getGone();
   }
 }

@@ -3,7 +3,6 @@ package dev.tidemill;
 import com.google.protobuf.ByteString;
 import com.google.protobuf.CodedInputStream;
 import com.google.protobuf.InvalidProtocolBufferException;
-import com.google.protobuf.Parser;
 import io.grpc.stub.StreamObserver;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
@@ -12,14 +11,14 @@ import tidemill.v1.InitPublisherRequest;
 import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishRequest;
-import tidemill.v1.PublishResponse;
 import tidemill.v1.RecordList;
 import tidemill.v1.SendRequest;
 import tidemill.v1.SendResponse;
 
 /** A topic, one of its partitions, or a queue. It hides how the methods that write differ. */
 record Destination(String name, boolean queue, int partition) {
-  static final int MAX_REQUEST_BYTES = 4 << 20;
+  // The records of a request. With its other fields, it stays below nginx's default limit of 1 MiB.
+  static final int MAX_REQUEST_BYTES = (1 << 20) - 4096;
   static final int MAX_REQUEST_RECORDS = 10_000;
   static final int MAX_BATCH_RECORDS = 32_768;
 
@@ -40,6 +39,10 @@ record Destination(String name, boolean queue, int partition) {
     return queue ? SendRequest.MESSAGES_FIELD_NUMBER : RecordList.RECORDS_FIELD_NUMBER;
   }
 
+  int maxRecords() {
+    return queue ? MAX_REQUEST_RECORDS : MAX_BATCH_RECORDS;
+  }
+
   int maxHeaders() {
     return queue ? 100_000 : 500_000;
   }
@@ -58,9 +61,12 @@ record Destination(String name, boolean queue, int partition) {
     return partition == Message.ANY_PARTITION ? request : request.setPartition(partition);
   }
 
-  /** Starts a PublishBatch request. */
-  CompletableFuture<Response> writeBatch(
+  /** Starts a PublishBatch or Send request. */
+  CompletableFuture<Response> write(
       Stubs stubs, long timeoutMs, Common.Publisher publisher, Batch batch, boolean afterPrevious) {
+    if (queue) {
+      return send(stubs, timeoutMs, publisher, batch);
+    }
     var request = PublishBatchRequest.newBuilder().setTopic(name).setRecords(batch.bytes());
     request.setPublisher(publisher).setAfterPrevious(afterPrevious);
     if (partition != Message.ANY_PARTITION) {
@@ -72,30 +78,21 @@ record Destination(String name, boolean queue, int partition) {
     return response.thenApply(results -> Response.of(results, count));
   }
 
-  /** Starts a Send or Publish request. */
-  CompletableFuture<Response> write(
+  private CompletableFuture<Response> send(
       Stubs stubs, long timeoutMs, Common.Publisher publisher, Batch batch) {
+    var request = parse(batch.bytes()).toBuilder().setQueue(name).setPublisher(publisher);
     int count = batch.records.size();
-    if (queue) {
-      var request = parse(SendRequest.parser(), batch.bytes()).toBuilder();
-      request.setQueue(name).setPublisher(publisher);
-      CompletableFuture<SendResponse> response =
-          call(to -> stubs.asyncQueues(timeoutMs).send(request.build(), to));
-      return response.thenApply(results -> Response.of(results, count));
-    }
-    var request = publishRequest().setPublisher(publisher);
-    request.addAllRecords(parse(RecordList.parser(), batch.bytes()).getRecordsList());
-    CompletableFuture<PublishResponse> response =
-        call(to -> stubs.asyncMessages(timeoutMs).publish(request.build(), to));
+    CompletableFuture<SendResponse> response =
+        call(to -> stubs.asyncQueues(timeoutMs).send(request.build(), to));
     return response.thenApply(results -> Response.of(results, count));
   }
 
   /** The result refers to the bytes instead of copying them. */
-  private static <T> T parse(Parser<T> parser, ByteString bytes) {
+  private static SendRequest parse(ByteString bytes) {
     CodedInputStream in = bytes.newCodedInput();
     in.enableAliasing(true);
     try {
-      return parser.parseFrom(in);
+      return SendRequest.parser().parseFrom(in);
     } catch (InvalidProtocolBufferException malformed) {
       throw new IllegalStateException("cannot decode the client's own records", malformed);
     }

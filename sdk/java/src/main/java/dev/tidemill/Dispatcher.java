@@ -11,7 +11,6 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ExecutorService;
 import tidemill.v1.ConsumeFailure;
-import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.PartitionAction;
 import tidemill.v1.PartitionAssignment;
 
@@ -20,16 +19,22 @@ import tidemill.v1.PartitionAssignment;
  * because a handler can. The signal's monitor guards it, and callers must hold that.
  */
 final class Dispatcher {
+  /** The assignments that have not ended, by id. */
+  final Map<Long, Assignment> assignments = new HashMap<>();
+
+  /** Whether a handler or callback has thrown an Error. */
+  boolean crashed;
+
   private final Signal signal;
   private final String group;
   private final int concurrency;
   private final Pauses pauses;
   private final Calls calls;
   private final Updates updates;
+  private final StreamState stream;
   private final Turns turns;
   // A single handler always runs on the same thread, so it can keep state there.
   private final ExecutorService onlyThread;
-  private final Map<Long, Assignment> assignments = new HashMap<>();
   private final Map<TopicPartition, Assignment> bySource = new HashMap<>();
   // The partitions with a turn or dead letter in progress, perhaps of an assignment that has ended.
   private final Set<TopicPartition> occupied = new HashSet<>();
@@ -44,55 +49,34 @@ final class Dispatcher {
   private int runners;
   private Throwable fatal;
 
-  Dispatcher(Signal signal, ConsumeOptions options, Pauses pauses, Calls calls, Updates updates) {
+  Dispatcher(
+      Signal signal,
+      ConsumeOptions options,
+      Pauses pauses,
+      Calls calls,
+      Updates updates,
+      StreamState stream) {
     this.signal = signal;
     this.pauses = pauses;
     this.calls = calls;
     this.updates = updates;
+    this.stream = stream;
     group = options.request.getGroup();
     concurrency = options.concurrencyOrDefault();
-    turns = new Turns(signal, calls, updates);
+    turns = new Turns(signal, calls, updates, stream);
     onlyThread = concurrency == 1 ? Threads.single() : null;
   }
 
-  void apply(ConsumeStreamResponse response) {
-    response.getAssignedList().forEach(this::assign);
-    for (var delivery : response.getDeliveriesList()) {
-      Assignment assignment = assignments.get(delivery.getAssignment());
-      if (assignment != null && delivery.getRewinds() >= assignment.rewinds) {
-        assignment.backlog.add(delivery);
-        schedule(assignment);
-      }
-    }
-    for (var commit : response.getCommittedList()) {
-      Assignment assignment = assignments.get(commit.getAssignment());
-      if (assignment != null) {
-        assignment.committed = Math.max(assignment.committed, commit.getOffset());
-      }
-    }
-    for (Assignment assignment : known(response.getRevokedList())) {
-      assignment.revoked = true;
-      schedule(assignment);
-    }
-    for (Assignment assignment : known(response.getLostList())) {
-      Log.warn("lost " + assignment.source + ", so its uncommitted records are delivered again");
-      end(assignment);
-    }
-    for (ConsumeFailure failure : response.getFailuresList()) {
-      unreadable.put(new TopicPartition(failure.getTopic(), failure.getPartition()), failure);
-      startRunner();
-    }
-    // Turns may be waiting for a commit.
-    signal.wake();
+  void unreadable(ConsumeFailure failure) {
+    unreadable.put(new TopicPartition(failure.getTopic(), failure.getPartition()), failure);
+    startRunner();
   }
 
-  /** Drops all records, because the stream has ended. Running handlers continue. */
-  void streamEnded() {
-    List.copyOf(assignments.values()).forEach(this::end);
-    ready.clear();
-    unreadable.clear();
-    updates.clear();
-    signal.wake();
+  /** Starts the turns that have waited for a confirmation. */
+  void startRunners() {
+    for (int waiting = ready.size(); waiting > 0; waiting--) {
+      startRunner();
+    }
   }
 
   void pausesChanged() {
@@ -123,16 +107,19 @@ final class Dispatcher {
     return runners == 0 && occupied.isEmpty();
   }
 
-  /** Waits until it is idle. If the signal is cancelled meanwhile, it interrupts the handlers. */
-  void awaitIdle() {
+  /** Returns whether anything is in progress other than turns that wait for their commit. */
+  boolean working() {
+    return Math.max(runners, occupied.size()) > turns.awaitingCommit;
+  }
+
+  /**
+   * Waits for the handlers, and throws the failure that has stopped the consumer, if any. If the
+   * signal is cancelled meanwhile, it interrupts them.
+   */
+  void close() {
     signal.await(Signal.FOREVER_MS, () -> idle() || signal.cancelled());
     threads.forEach(Thread::interrupt);
     signal.await(Signal.FOREVER_MS, this::idle);
-  }
-
-  /** Waits for the handlers, and throws the failure that has stopped the consumer, if any. */
-  void close() {
-    awaitIdle();
     if (onlyThread != null) {
       onlyThread.shutdown();
     }
@@ -153,43 +140,48 @@ final class Dispatcher {
     signal.stop();
   }
 
-  private List<Assignment> known(List<Long> ids) {
-    return ids.stream().filter(assignments::containsKey).map(assignments::get).toList();
-  }
-
   private boolean paused(TopicPartition source) {
     return pauses.paused(group, source.topic(), source.partition());
   }
 
-  private void assign(PartitionAssignment assigned) {
+  void assign(PartitionAssignment assigned) {
     if (assigned.getRecreated()) {
       Notices.recreated(assigned.getTopic());
     }
-    var source = new TopicPartition(assigned.getTopic(), assigned.getPartition());
-    var assignment = new Assignment(assigned.getId(), source);
-    assignment.paused = paused(source);
+    var assignment = new Assignment(assigned);
+    assignment.paused = paused(assignment.source);
     assignments.put(assignment.id, assignment);
-    bySource.put(source, assignment);
+    bySource.put(assignment.source, assignment);
     schedule(assignment);
   }
 
-  private void end(Assignment assignment) {
+  /** Forgets an assignment that is lost or released. */
+  void end(Assignment assignment) {
     assignment.ended = true;
     assignments.remove(assignment.id);
     bySource.remove(assignment.source, assignment);
     setTimer(assignment, null);
-    if (!assignment.busy) {
+    if (assignment.handler != null) {
+      assignment.handler.interrupt();
+    } else if (!assignment.busy) {
       assignment.backlog.clear();
     }
   }
 
   /** Takes the next step for an assignment whose state has changed. */
-  private void schedule(Assignment assignment) {
+  void schedule(Assignment assignment) {
     if (assignment.busy || assignment.ended) {
       return;
+    }
+    turns.followVerdict(assignment);
+    if (!stream.online) {
+      return;
     } else if (assignment.revoked) {
-      updates.act(assignment, PartitionAction.PARTITION_ACTION_RELEASE);
-      end(assignment);
+      hold(assignment, PartitionAction.PARTITION_ACTION_RELEASE);
+      // A resumable stream reports when the release no longer needs to be repeated.
+      if (!stream.resumable) {
+        end(assignment);
+      }
       return;
     } else if (assignment.paused) {
       hold(assignment, PartitionAction.PARTITION_ACTION_PAUSE);
@@ -197,7 +189,7 @@ final class Dispatcher {
     } else if (assignment.backOff) {
       hold(assignment, PartitionAction.PARTITION_ACTION_BACK_OFF);
     }
-    if (signal.stopped()) {
+    if (signal.stopped() || assignment.verdict == Assignment.Verdict.AWAITED) {
       return;
     } else if (assignment.retryAt != null && !assignment.retryAt.passed()) {
       setTimer(assignment, assignment.retryAt);
@@ -216,9 +208,7 @@ final class Dispatcher {
     if (assignment.held != action) {
       assignment.held = action;
       assignment.rewinds++;
-      assignment.backlog.clear();
-      assignment.listDue = null;
-      assignment.deadLetterDue = false;
+      assignment.dropRecords();
       updates.act(assignment, action);
     }
   }
@@ -271,6 +261,7 @@ final class Dispatcher {
   private void finish(Assignment assignment) {
     assignment.busy = false;
     occupied.remove(assignment.source);
+    assignment.changeBacklog();
     if (assignment.ended) {
       assignment.backlog.clear();
     }
@@ -296,7 +287,7 @@ final class Dispatcher {
         unreadable.clear();
         return () -> guarded(() -> failures.forEach(calls.notices::unreadable));
       }
-      while (!ready.isEmpty() && !signal.stopped()) {
+      while (!ready.isEmpty() && !signal.stopped() && stream.sure()) {
         Assignment assignment = ready.remove();
         assignment.queued = false;
         if (assignment.active()) {
@@ -337,6 +328,7 @@ final class Dispatcher {
       task.run();
     } catch (RuntimeException | Error failure) {
       synchronized (signal) {
+        crashed |= failure instanceof Error;
         fail(failure);
       }
     }

@@ -3,60 +3,43 @@ package dev.tidemill;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.ClientResponseObserver;
 import java.util.ArrayDeque;
-import tidemill.v1.ConsumeRequest;
-import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.ConsumeStreamStart;
 import tidemill.v1.MessagesGrpc;
 
 /**
- * A stream that is read a limited number of responses ahead. The signal's monitor guards it, and so
- * lets only one thread write to it.
- *
- * @param <Q> its requests
- * @param <R> its responses
+ * A ConsumeStream that is read a limited number of responses ahead. The signal's monitor guards it,
+ * and so lets only one thread write to it.
  */
-final class Feed<Q, R> implements ClientResponseObserver<Q, R> {
-  // A ConsumeStream's window limits its records, so this only limits its other responses.
-  private static final int AHEAD_WITH_WINDOW = 1024;
-  private static final int AHEAD_WITHOUT_WINDOW = 2;
+final class Feed implements ClientResponseObserver<ConsumeStreamRequest, ConsumeStreamResponse> {
+  // The stream's window limits its records, so this only limits its other responses.
+  private static final int AHEAD = 1024;
 
   private final Signal signal;
-  private final int ahead;
-  private final ArrayDeque<R> responses = new ArrayDeque<>();
-  private ClientCallStreamObserver<Q> call;
-  private boolean accepted;
+  private final ArrayDeque<ConsumeStreamResponse> responses = new ArrayDeque<>();
+  private ClientCallStreamObserver<ConsumeStreamRequest> call;
+  private boolean sending = true;
   private boolean closed;
   private TidemillException error;
 
-  private Feed(Signal signal, int ahead) {
+  private Feed(Signal signal) {
     this.signal = signal;
-    this.ahead = ahead;
   }
 
-  /** Opens a ConsumeStream, which asks for the stored batches that the library can decode. */
-  static Feed<ConsumeStreamRequest, ConsumeStreamResponse> stream(
-      Stubs stubs, Signal signal, ConsumeStreamStart.Builder start) {
-    var feed = new Feed<ConsumeStreamRequest, ConsumeStreamResponse>(signal, AHEAD_WITH_WINDOW);
+  /** Opens a stream, which asks for the stored batches that the library can decode. */
+  static Feed open(Stubs stubs, Signal signal, ConsumeStreamStart.Builder start) {
+    var feed = new Feed(signal);
     MessagesGrpc.newStub(stubs.channel()).consumeStream(feed);
     start.addAllBatchCodecs(StoredBatch.CODECS);
     feed.send(ConsumeStreamRequest.newBuilder().setStart(start).build());
     return feed;
   }
 
-  /** Opens a Consume stream without a group. */
-  static Feed<ConsumeRequest, ConsumeResponse> consume(
-      Stubs stubs, Signal signal, ConsumeRequest request) {
-    var feed = new Feed<ConsumeRequest, ConsumeResponse>(signal, AHEAD_WITHOUT_WINDOW);
-    MessagesGrpc.newStub(stubs.channel()).consume(request, feed);
-    return feed;
-  }
-
   /** Returns the next response, or null if none has arrived. */
-  R poll() {
+  ConsumeStreamResponse poll() {
     synchronized (signal) {
-      R response = responses.poll();
+      ConsumeStreamResponse response = responses.poll();
       if (response != null && !closed) {
         call.request(1);
       }
@@ -78,13 +61,6 @@ final class Feed<Q, R> implements ClientResponseObserver<Q, R> {
     }
   }
 
-  /** Returns whether the broker has sent any response. */
-  boolean accepted() {
-    synchronized (signal) {
-      return accepted;
-    }
-  }
-
   /** Returns the error with which the stream has ended, or null. */
   TidemillException error() {
     synchronized (signal) {
@@ -92,9 +68,9 @@ final class Feed<Q, R> implements ClientResponseObserver<Q, R> {
     }
   }
 
-  void send(Q request) {
+  void send(ConsumeStreamRequest request) {
     synchronized (signal) {
-      if (!closed) {
+      if (sending && !closed) {
         call.onNext(request);
       }
     }
@@ -102,6 +78,7 @@ final class Feed<Q, R> implements ClientResponseObserver<Q, R> {
 
   void closeSendingSide() {
     synchronized (signal) {
+      sending = false;
       if (!closed) {
         call.onCompleted();
       }
@@ -119,16 +96,15 @@ final class Feed<Q, R> implements ClientResponseObserver<Q, R> {
   }
 
   @Override
-  public void beforeStart(ClientCallStreamObserver<Q> stream) {
+  public void beforeStart(ClientCallStreamObserver<ConsumeStreamRequest> stream) {
     call = stream;
-    stream.disableAutoRequestWithInitial(ahead);
+    stream.disableAutoRequestWithInitial(AHEAD);
   }
 
   @Override
-  public void onNext(R response) {
+  public void onNext(ConsumeStreamResponse response) {
     synchronized (signal) {
       if (!closed) {
-        accepted = true;
         responses.add(response);
         signal.wake();
       }

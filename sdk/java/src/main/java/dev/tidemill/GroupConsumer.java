@@ -1,10 +1,9 @@
 package dev.tidemill;
 
 import java.util.Objects;
+import java.util.Set;
 import java.util.function.BooleanSupplier;
 import tidemill.v1.ConsumeRequest;
-import tidemill.v1.ConsumeStreamRequest;
-import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.ConsumeStreamStart;
 
 /**
@@ -13,15 +12,24 @@ import tidemill.v1.ConsumeStreamStart;
  */
 final class GroupConsumer implements Runnable {
   private static final long LAST_COMMIT_MS = 15_000;
+  // A member's session is short, so for this long after a break, the backoff is short too.
+  private static final long RESUMING_MS = 10_000;
+  private static final long RESUMING_BACKOFF_MS = 500;
+  private static final Set<String> MEMBERSHIP_LOST = Set.of("FENCED_MEMBER", "UNKNOWN_MEMBER");
 
   private final Services services;
   private final Signal signal;
   private final Calls calls;
   private final ConsumeRequest request;
   private final Reopening reopening;
+  private final StreamState stream = new StreamState();
   private final Updates updates;
   private final Dispatcher dispatcher;
-  private final TokenConsumer fallback;
+  private final Membership membership;
+  private Deadline resumingUntil = Deadline.in(0);
+  private Deadline stopLimit;
+  // Whether the last stream has left a running handler or uncommitted progress.
+  private boolean leftUnfinished;
 
   GroupConsumer(Services services, Signal signal, ConsumeOptions options, Calls calls) {
     this.services = services;
@@ -29,9 +37,9 @@ final class GroupConsumer implements Runnable {
     this.calls = calls;
     request = options.toRequest();
     reopening = new Reopening(options.waitForCreation, services.tally());
-    updates = new Updates(signal);
-    dispatcher = new Dispatcher(signal, options, services.pauses(), calls, updates);
-    fallback = new TokenConsumer(services, signal, options, calls, reopening);
+    updates = new Updates(signal, stream);
+    dispatcher = new Dispatcher(signal, options, services.pauses(), calls, updates, stream);
+    membership = new Membership(signal, stream, dispatcher, updates);
   }
 
   @Override
@@ -45,6 +53,7 @@ final class GroupConsumer implements Runnable {
       }
     }
     synchronized (signal) {
+      membership.loseAll();
       dispatcher.close();
     }
   }
@@ -72,46 +81,72 @@ final class GroupConsumer implements Runnable {
   }
 
   private void runStreams() {
-    while (!signal.stopped()) {
-      TidemillException error = runStream();
-      if (error != null && error.unimplemented()) {
-        error = runFallback();
-      }
-      if (error != null && !reopening.allowedAfter(error)) {
-        throw error;
-      }
-      reopening.pause(signal, error);
+    TidemillException error = signal.stopped() ? null : runStream();
+    while (error != null && reopening.allowedAfter(error) && awaitNextStream(error)) {
+      error = runStream();
+    }
+    if (error == null || signal.cancelled()) {
+      return;
+    } else if (!reopening.allowedAfter(error)
+        && !(signal.stopped() && MEMBERSHIP_LOST.contains(error.code()))) {
+      throw error;
+    } else if (leftUnfinished) {
+      Log.warn("cannot commit, so some records will be delivered again: " + error.getMessage());
     }
   }
 
-  /** Returns the error that has ended the stream, or null after a stop. */
-  private TidemillException runStream() {
-    var start = ConsumeStreamStart.newBuilder().setConsume(request);
-    var feed = Feed.stream(services.stubs(), signal, start);
+  /** Waits for the backoff. Returns false if the consumer has stopped and needs no stream. */
+  private boolean awaitNextStream(TidemillException error) {
+    long delayMs = 0;
+    if (membership.confirmed()) {
+      resumingUntil = Deadline.in(RESUMING_MS);
+      reopening.reset();
+    } else {
+      delayMs = reopening.delayMs(error);
+    }
+    signal.await(
+        resumingUntil.passed() ? delayMs : Math.min(delayMs, RESUMING_BACKOFF_MS), this::finished);
     synchronized (signal) {
-      try {
-        serve(feed, signal::stopped);
-        if (!signal.stopped()) {
-          return Objects.requireNonNullElseGet(feed.error(), TidemillException::streamEnded);
-        }
-        serve(feed, () -> dispatcher.idle() || signal.cancelled());
-        // A stream that the broker has not accepted yet has nothing to commit.
-        if (feed.accepted() && !signal.cancelled()) {
-          leave(feed);
-        }
-        return null;
-      } finally {
-        feed.cancel();
-        dispatcher.streamEnded();
+      if (finished()) {
+        return false;
       }
     }
+    reopening.countReconnect(error);
+    return true;
+  }
+
+  /** Returns the error that has ended the stream, or null if a stop has ended it cleanly. */
+  private TidemillException runStream() {
+    var start = ConsumeStreamStart.newBuilder().setConsume(request);
+    start.setDeadLetterTopic(calls.deadLetters == null ? "" : calls.deadLetters.topic);
+    synchronized (signal) {
+      start.setResumption(membership.nextStream());
+    }
+    var feed = Feed.open(services.stubs(), signal, start);
+    synchronized (signal) {
+      try {
+        serve(feed, () -> stream.online ? mayLeave() || gaveUp() : finished() && !feed.ready());
+        return feed.ended() ? endOf(feed) : leave(feed);
+      } finally {
+        leftUnfinished = membership.unfinished();
+        feed.cancel();
+        membership.streamEnded();
+      }
+    }
+  }
+
+  private TidemillException endOf(Feed feed) {
+    if (!stream.online && signal.stopped() && !membership.unfinished()) {
+      return null;
+    }
+    return Objects.requireNonNullElseGet(feed.error(), TidemillException::streamEnded);
   }
 
   /** Applies responses and sends updates, until the condition holds or the stream has ended. */
-  private void serve(Feed<ConsumeStreamRequest, ConsumeStreamResponse> feed, BooleanSupplier done) {
+  private void serve(Feed feed, BooleanSupplier done) {
     while (!done.getAsBoolean() && !feed.ended()) {
       for (var response = feed.poll(); response != null; response = feed.poll()) {
-        dispatcher.apply(response);
+        membership.apply(response);
         if (response.getDeliveriesCount() > 0) {
           reopening.reset();
         }
@@ -129,45 +164,48 @@ final class GroupConsumer implements Runnable {
   }
 
   private Deadline nextDue() {
-    return Deadline.earlier(updates.due(), dispatcher.nextTimer());
+    return Deadline.earlier(Deadline.earlier(updates.due(), dispatcher.nextTimer()), stopLimit());
+  }
+
+  /** Returns when a stop gives up. It is null before the stop, and while a handler runs. */
+  private Deadline stopLimit() {
+    if (!signal.stopped() || dispatcher.working()) {
+      stopLimit = null;
+    } else if (stopLimit == null) {
+      stopLimit = Deadline.in(LAST_COMMIT_MS);
+    }
+    return stopLimit;
+  }
+
+  private boolean gaveUp() {
+    Deadline limit = stopLimit();
+    return signal.cancelled() || limit != null && limit.passed();
+  }
+
+  /** Returns whether a consumer without an accepted stream needs none any more. */
+  private boolean finished() {
+    return gaveUp() || signal.stopped() && !membership.unfinished();
+  }
+
+  /** After a crash it waits for the commit, because cancelling the stream could discard that. */
+  private boolean mayLeave() {
+    return signal.stopped()
+        && dispatcher.idle()
+        && !(dispatcher.crashed && membership.unfinished());
   }
 
   /** Reports the last progress, and waits until the broker has committed it. */
-  private void leave(Feed<ConsumeStreamRequest, ConsumeStreamResponse> feed) {
-    boolean open = !feed.ended();
-    updates.flush(feed::send);
-    feed.closeSendingSide();
-    Deadline limit = Deadline.in(LAST_COMMIT_MS);
-    while (!feed.ended() && !limit.passed() && !signal.cancelled()) {
-      if (feed.poll() == null) {
-        signal.await(limit.remainingMillis() + 1, () -> feed.ready() || signal.cancelled());
-      }
+  private TidemillException leave(Feed feed) {
+    // The broker counts a crash only if the stream is cancelled.
+    if (stream.online && !dispatcher.crashed && !gaveUp()) {
+      updates.flush(feed::send);
+      feed.closeSendingSide();
+      serve(feed, this::gaveUp);
     }
-    TidemillException error = feed.error();
-    if (signal.cancelled() || error != null && error.renewal()) {
-      // A renewal ends the stream only after everything is committed.
-      return;
-    } else if (!feed.ended()) {
-      String text = "the broker did not confirm the last commit within 15 seconds";
-      TokenConsumer.commitFailed(TidemillException.local("DEADLINE_EXCEEDED", true, text));
-    } else if (error != null || !open) {
-      TokenConsumer.commitFailed(
-          Objects.requireNonNullElseGet(error, TidemillException::streamEnded));
+    if (feed.ended()) {
+      return feed.error();
     }
-  }
-
-  /** Runs one stream on an older broker. Returns the error that has ended it, or null. */
-  private TidemillException runFallback() {
-    synchronized (signal) {
-      dispatcher.awaitIdle();
-    }
-    try {
-      if (!signal.stopped()) {
-        fallback.runStream();
-      }
-      return null;
-    } catch (TidemillException error) {
-      return error;
-    }
+    String text = "the broker did not confirm the last commit within 15 seconds";
+    return gaveUp() ? TidemillException.local("DEADLINE_EXCEEDED", true, text) : null;
   }
 }

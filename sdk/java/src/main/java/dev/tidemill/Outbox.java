@@ -196,9 +196,7 @@ final class Outbox {
       var record = new Pending(size, Deadline.in(timeoutMs));
       Batch batch = waiting.peekLast();
       if (batch == null || !batch.fits(size, headers)) {
-        int most =
-            sender.batching() ? Destination.MAX_BATCH_RECORDS : Destination.MAX_REQUEST_RECORDS;
-        batch = new Batch(destination, accepted, most);
+        batch = new Batch(destination, accepted, destination.maxRecords());
         waiting.add(batch);
       }
       batch.add(record, item, headers);

@@ -53,7 +53,7 @@ public final class ReadOptions {
     return this;
   }
 
-  /** Ends where the partitions end when reading starts. It needs brokers of version 0.5.0. */
+  /** Ends where the partitions end when reading starts. */
   public ReadOptions untilEnd() {
     untilEnd = true;
     return this;

@@ -3,10 +3,7 @@ package dev.tidemill;
 import tidemill.v1.ConsumeRequest;
 import tidemill.v1.ConsumeResponse;
 
-/**
- * What the exactly-once helper shares with the consumer for older brokers: Consume streams,
- * callbacks and retried handlers.
- */
+/** The input of the exactly-once helper: Consume streams, callbacks and retried handlers. */
 final class Reader {
   private final Stubs stubs;
   private final Signal signal;
@@ -18,19 +15,6 @@ final class Reader {
   /** Processes a response, and returns whether its stream can continue. */
   interface Processor {
     boolean process(Inbox inbox, ConsumeResponse response);
-  }
-
-  /** Runs before each call and before each backoff. False means that the stream must be left. */
-  interface Gate {
-    Gate OPEN = new Gate() {};
-
-    default boolean mayCall(Received record) {
-      return true;
-    }
-
-    default boolean mayRetry() {
-      return true;
-    }
   }
 
   Reader(Stubs stubs, Signal signal, ConsumeRequest request, Calls calls, Reopening reopening) {
@@ -64,37 +48,21 @@ final class Reader {
   }
 
   /**
-   * Calls the handler until it succeeds, or the record is skipped or a dead letter. Returns false
-   * if the stream must be left first.
+   * Calls the handler until it succeeds or the record is skipped. Returns false if the stream must
+   * be left first.
    */
-  boolean handle(Inbox inbox, Received record, Gate gate) {
+  boolean handle(Inbox inbox, Received record) {
     Retry retry = null;
     while (!inbox.ended()) {
-      if (retry == null || !retry.givenUp) {
-        if (!gate.mayCall(record)) {
-          return false;
-        }
-        Exception failure = calls.call(record);
-        if (failure == null || signal.cancelled()) {
-          return !signal.cancelled();
-        }
-        retry = retry == null ? new Retry(record.offset()) : retry;
-        if (calls.skips(record, failure, retry)) {
-          return true;
-        }
+      Exception failure = calls.call(record);
+      if (failure == null || signal.cancelled()) {
+        return !signal.cancelled();
       }
-      long delayMs = retry.backoff.next();
-      if (retry.givenUp) {
-        TidemillException error = calls.deadLetters.write(record, retry);
-        if (error == null) {
-          return !signal.cancelled();
-        }
-        delayMs = Math.max(delayMs, error.retryAfter().toMillis());
+      retry = retry == null ? new Retry(record.offset()) : retry;
+      if (calls.skips(record, failure, retry)) {
+        return true;
       }
-      if (!gate.mayRetry()) {
-        return false;
-      }
-      signal.await(delayMs, () -> inbox.ended() || inbox.revoking());
+      signal.await(retry.backoff.next(), () -> inbox.ended() || inbox.revoking());
       if (inbox.revoking()) {
         return false;
       }

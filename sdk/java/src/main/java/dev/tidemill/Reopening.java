@@ -30,13 +30,15 @@ final class Reopening {
   void pause(Signal signal, TidemillException error) {
     if (!signal.stopped()) {
       signal.await(delayMs(error), signal::stopped);
-      countReconnect(signal, error);
+    }
+    if (!signal.stopped()) {
+      countReconnect(error);
     }
   }
 
   /** Counts the stream that is opened after the wait for this error, which may be null. */
-  void countReconnect(Signal signal, TidemillException error) {
-    if (error != null && !error.renewal() && !signal.stopped()) {
+  void countReconnect(TidemillException error) {
+    if (error != null && !error.renewal()) {
       tally.reconnects.increment();
     }
   }

@@ -4,7 +4,6 @@ import java.util.ArrayDeque;
 import java.util.HashMap;
 import tidemill.v1.Common;
 import tidemill.v1.PublishBatchResponse;
-import tidemill.v1.PublishResponse;
 import tidemill.v1.PublishedRun;
 import tidemill.v1.SendResponse;
 
@@ -43,20 +42,6 @@ final class Response {
       } else {
         response.written[i] =
             new Written(r.getPartition(), r.getOffset(), r.getId(), r.getDuplicate());
-      }
-    }
-    return response;
-  }
-
-  static Response of(PublishResponse from, int records) {
-    require(from.getResultsCount() == records);
-    var response = new Response(records, from.hasPublisher() ? from.getPublisher() : null);
-    for (int i = 0; i < records; i++) {
-      var r = from.getResults(i);
-      if (r.hasError()) {
-        response.fail(i, r.getError());
-      } else {
-        response.written[i] = new Written(r.getPartition(), r.getOffset(), "", false);
       }
     }
     return response;

@@ -1,17 +1,13 @@
 package dev.tidemill;
 
-import java.util.ArrayDeque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import tidemill.v1.ConsumeRequest;
-import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.ConsumeStreamStart;
-import tidemill.v1.ConsumedGap;
-import tidemill.v1.Group.StartAt;
 import tidemill.v1.PartitionDelivery;
 import tidemill.v1.PartitionOffset;
 import tidemill.v1.PartitionUpdate;
@@ -28,17 +24,9 @@ final class Scan {
   // For each partition: where the next stream starts, and where it ends.
   private final Map<Integer, Long> positions = new HashMap<>();
   private final Map<Integer, Long> ends = new HashMap<>();
-  private ConsumeRequest request;
+  private final ConsumeRequest request;
   // Only the reading thread changes it, with the signal's monitor.
   private Stream stream;
-
-  /** One stream of either method. */
-  private interface Stream {
-    Feed<?, ?> feed();
-
-    /** Returns the next record that has arrived, or null. */
-    Received poll();
-  }
 
   Scan(Services services, ReadOptions options) {
     stubs = services.stubs();
@@ -56,14 +44,20 @@ final class Scan {
 
   /** Opens a stream at the current positions. */
   void open() {
-    use(new Current());
+    var opened = new Stream();
+    synchronized (signal) {
+      stream = opened;
+      if (signal.stopped()) {
+        opened.feed.cancel();
+      }
+    }
   }
 
   void stop() {
     synchronized (signal) {
       signal.stop();
       if (stream != null) {
-        stream.feed().cancel();
+        stream.feed.cancel();
       }
     }
   }
@@ -72,7 +66,7 @@ final class Scan {
   Received next() throws InterruptedException {
     while (!signal.stopped()) {
       Received record = stream.poll();
-      Feed<?, ?> feed = stream.feed();
+      Feed feed = stream.feed;
       if (record != null) {
         return record;
       } else if (!feed.ended()) {
@@ -87,29 +81,13 @@ final class Scan {
   }
 
   private void reopen(TidemillException error) throws InterruptedException {
-    if (stream instanceof Current && error.unimplemented()) {
-      if (untilEnd) {
-        String text = "untilEnd needs brokers of version 0.5.0 or later";
-        throw TidemillException.local("UNSUPPORTED", false, text);
-      }
-      use(new Older());
-    } else if (!reopening.allowedAfter(error)) {
+    if (!reopening.allowedAfter(error)) {
       throw error;
-    } else {
-      signal.awaitInterruptibly(Deadline.in(reopening.delayMs(error)), signal::stopped);
-      reopening.countReconnect(signal, error);
-      if (!signal.stopped()) {
-        open();
-      }
     }
-  }
-
-  private void use(Stream opened) {
-    synchronized (signal) {
-      stream = opened;
-      if (signal.stopped()) {
-        opened.feed().cancel();
-      }
+    signal.awaitInterruptibly(Deadline.in(reopening.delayMs(error)), signal::stopped);
+    if (!signal.stopped()) {
+      reopening.countReconnect(error);
+      open();
     }
   }
 
@@ -124,27 +102,22 @@ final class Scan {
   }
 
   /** A ConsumeStream. It ends only between deliveries, so their ends are the positions. */
-  private final class Current implements Stream {
-    private final Feed<ConsumeStreamRequest, ConsumeStreamResponse> feed;
+  private final class Stream {
+    private final Feed feed;
     private final Map<Long, TopicPartition> assignments = new HashMap<>();
     private ConsumeStreamResponse response;
     private int nextDelivery;
     private PartitionDelivery delivery;
     private DeliveryCursor cursor;
 
-    Current() {
+    Stream() {
       var start = ConsumeStreamStart.newBuilder().setConsume(resumed());
       start.setUntilEnd(untilEnd).addAllEnds(offsets(ends));
-      feed = Feed.stream(stubs, signal, only == null ? start : start.addPartitions(only));
+      feed = Feed.open(stubs, signal, only == null ? start : start.addPartitions(only));
     }
 
-    @Override
-    public Feed<?, ?> feed() {
-      return feed;
-    }
-
-    @Override
-    public Received poll() {
+    /** Returns the next record that has arrived, or null. */
+    Received poll() {
       while (true) {
         if (cursor != null) {
           Received record = cursor.next();
@@ -212,70 +185,6 @@ final class Scan {
       }
       response.getFailuresList().forEach(notices::unreadable);
       response = null;
-    }
-  }
-
-  /** A Consume stream, for brokers before 0.5.0. It delivers every partition. */
-  private final class Older implements Stream {
-    private final Feed<ConsumeRequest, ConsumeResponse> feed;
-    private final ArrayDeque<Received> records = new ArrayDeque<>();
-
-    Older() {
-      ConsumeRequest.Builder from = resumed();
-      if (only != null && positions.containsKey(only)) {
-        // The start then applies only to the partitions whose records are dropped.
-        from.setStartAt(StartAt.newBuilder().setLatest(true));
-      }
-      feed = Feed.consume(stubs, signal, from.build());
-      if (request.getStartAt().getLatest()) {
-        // Consume does not report where it starts, and a later stream must not skip new records.
-        var now = StartAt.newBuilder().setTimestampMs(System.currentTimeMillis());
-        request = request.toBuilder().setStartAt(now).build();
-      }
-    }
-
-    @Override
-    public Feed<?, ?> feed() {
-      return feed;
-    }
-
-    @Override
-    public Received poll() {
-      while (records.isEmpty()) {
-        ConsumeResponse response = feed.poll();
-        if (response == null) {
-          return null;
-        }
-        accept(response);
-      }
-      return records.remove();
-    }
-
-    private void accept(ConsumeResponse response) {
-      reopening.reset();
-      if (response.getRecreatedTopicsCount() > 0) {
-        Notices.recreated(topic);
-        positions.replaceAll((partition, old) -> 0L);
-      }
-      for (ConsumedGap gap : response.getGapsList()) {
-        if (wanted(gap.getPartition())) {
-          positions.put(gap.getPartition(), gap.getGap().getTo());
-          notices.gap(gap);
-        }
-      }
-      for (var record : response.getRecordsList()) {
-        if (wanted(record.getPartition())) {
-          positions.merge(record.getPartition(), record.getOffset() + 1, Math::max);
-          records.add(new Received(record));
-        }
-      }
-      response.getFailuresList().stream()
-          .filter(failure -> wanted(failure.getPartition()))
-          .forEach(notices::unreadable);
-    }
-
-    private boolean wanted(int partition) {
-      return only == null || only == partition;
     }
   }
 }

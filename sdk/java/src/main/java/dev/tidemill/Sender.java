@@ -5,7 +5,6 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import tidemill.v1.Common;
@@ -18,7 +17,6 @@ final class Sender {
   private static final int MAX_IN_FLIGHT = 4;
   private static final int LAST_SEQUENCE = 32_766;
   private static final long PUBLISHER_IDLE_MS = TimeUnit.MINUTES.toMillis(1);
-  private static final long OLD_BROKER_MS = TimeUnit.MINUTES.toMillis(1);
   // A shorter attempt would often time out, and so turn "not written" into "unknown".
   private static final long MIN_ATTEMPT_MS = 5000;
 
@@ -31,7 +29,6 @@ final class Sender {
   private final Signal signal = new Signal();
   private final ArrayDeque<Flight> flights = new ArrayDeque<>();
   private volatile TidemillException lastError;
-  private volatile Deadline batchingFrom = Deadline.in(0);
   private volatile boolean grown;
   // The highest Publisher that was sent, or the next one while `publisherUsable` has not passed.
   private Common.Publisher publisher;
@@ -64,11 +61,10 @@ final class Sender {
     final Batch batch;
     final Deadline deadline;
     Common.Publisher publisher;
-    // These describe the latest attempt. Read the last two only after `ended`.
+    // These describe the latest attempt. Read the last one only after `ended`.
     boolean afterPrevious;
     volatile boolean ended;
     Response response;
-    boolean unimplemented;
 
     Flight(Batch batch, Deadline deadline) {
       this.batch = batch;
@@ -85,11 +81,6 @@ final class Sender {
     this.destination = destination;
     this.timeoutMs = timeoutMs;
     this.source = source;
-  }
-
-  /** Returns whether the next request uses PublishBatch. */
-  boolean batching() {
-    return !destination.queue() && batchingFrom.passed();
   }
 
   /** Notes that a waiting batch has reached {@link #LARGE_BYTES}. */
@@ -151,7 +142,7 @@ final class Sender {
     return !draining
         && flights.size() < MAX_IN_FLIGHT
         && publisher.getSequence() < LAST_SEQUENCE
-        && batching()
+        && !destination.queue()
         && flights.stream().noneMatch(Flight::failed);
   }
 
@@ -229,24 +220,16 @@ final class Sender {
       flight.afterPrevious = afterPrevious;
     }
     long limitMs = attemptMs(flight.deadline);
-    boolean batched = batching();
-    CompletableFuture<Response> call =
-        batched
-            ? destination.writeBatch(stubs, limitMs, flight.publisher, batch, afterPrevious)
-            : destination.write(stubs, limitMs, flight.publisher, batch);
-    // Publish cannot order a later request, even if the minute on an older broker ends meanwhile.
-    draining |= !batched;
-    call.whenComplete((response, failure) -> attemptEnded(flight, batched, response, failure));
+    destination
+        .write(stubs, limitMs, flight.publisher, batch, afterPrevious)
+        .whenComplete((response, failure) -> attemptEnded(flight, response, failure));
   }
 
-  private void attemptEnded(Flight flight, boolean batched, Response response, Throwable failure) {
+  private void attemptEnded(Flight flight, Response response, Throwable failure) {
     TidemillException error = failure == null ? null : TidemillException.from(failure);
     synchronized (signal) {
       flight.response = response;
-      flight.unimplemented = batched && error != null && error.unimplemented();
-      if (flight.unimplemented) {
-        flight.batch.inFlight = false;
-      } else if (error != null) {
+      if (error != null) {
         flight.batch.attemptFailed(error);
       } else {
         flight.batch.answered(response);
@@ -261,21 +244,17 @@ final class Sender {
     var backoff = new Backoff();
     while (awaitAttempt(flight)) {
       draining |= flight.failed();
-      if (flight.unimplemented) {
-        batchingFrom = Deadline.in(OLD_BROKER_MS);
-      } else {
-        finish(flight.batch.records, record -> record.written != null);
-        TidemillException retry = flight.failed() ? slowestRetry(flight.batch) : null;
-        lastError = retry;
-        if (retry == null) {
-          return !signal.cancelled();
-        }
-        // Such an attempt has probably failed only because its predecessor did.
-        long delayMs = flight.afterPrevious ? retry.retryAfter().toMillis() : backoff.after(retry);
-        signal.await(Math.min(delayMs, flight.deadline.remainingMillis() + 1), signal::cancelled);
-        if (!flight.afterPrevious && flight.deadline.passed()) {
-          return !signal.cancelled();
-        }
+      finish(flight.batch.records, record -> record.written != null);
+      TidemillException retry = flight.failed() ? slowestRetry(flight.batch) : null;
+      lastError = retry;
+      if (retry == null) {
+        return !signal.cancelled();
+      }
+      // Such an attempt has probably failed only because its predecessor did.
+      long delayMs = flight.afterPrevious ? retry.retryAfter().toMillis() : backoff.after(retry);
+      signal.await(Math.min(delayMs, flight.deadline.remainingMillis() + 1), signal::cancelled);
+      if (!flight.afterPrevious && flight.deadline.passed()) {
+        return !signal.cancelled();
       }
       attempt(flight, false);
     }

@@ -21,7 +21,7 @@ public final class TidemillException extends RuntimeException {
   private static final Set<String> DOUBTFUL_CODES =
       Set.of("OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL");
   private static final String OLD_BROKER =
-      "the broker does not know this method; this library needs brokers of version 0.4.0 or later";
+      "the broker does not know this method; upgrade the brokers to 0.5.0 or later first";
 
   private final Common.Error error;
   private final boolean outcomeUnknown;
@@ -63,8 +63,8 @@ public final class TidemillException extends RuntimeException {
     String code = codeWithoutDetails(status.getCode(), text);
     boolean transport = code.equals("NOT_READY") || code.equals("DEADLINE_EXCEEDED");
     error.setCode(code).setRetryable(transport || code.equals("OVERLOADED"));
-    if (code.equals("UNSUPPORTED") && status.getDescription() == null) {
-      error.setMessage(OLD_BROKER);
+    if (code.equals("UNSUPPORTED")) {
+      error.setMessage(status.getDescription() == null ? OLD_BROKER : text + ": " + OLD_BROKER);
     } else if (status.getCause() != null) {
       // The transport's own description is vague, and its later lines list Netty's handlers.
       error.setMessage(text.lines().findFirst().orElse("") + ": " + rootCause(status.getCause()));
@@ -124,21 +124,13 @@ public final class TidemillException extends RuntimeException {
 
   /** Returns whether the whole request failed with the status INVALID_ARGUMENT. */
   boolean invalidRequest() {
-    return hasStatus(Status.Code.INVALID_ARGUMENT);
-  }
-
-  /** Returns whether the broker does not know the method. */
-  boolean unimplemented() {
-    return hasStatus(Status.Code.UNIMPLEMENTED);
+    return getCause() != null
+        && Status.fromThrowable(getCause()).getCode() == Status.Code.INVALID_ARGUMENT;
   }
 
   /** Returns whether a stream has ended only because the broker renews its connection. */
   boolean renewal() {
     return subcode().equals("CONNECTION_RENEWED");
-  }
-
-  private boolean hasStatus(Status.Code code) {
-    return getCause() != null && Status.fromThrowable(getCause()).getCode() == code;
   }
 
   private static String describe(Common.Error error) {

@@ -106,7 +106,7 @@ final class Transformer implements Runnable {
   private boolean process(Inbox inbox, ConsumeResponse response) {
     outputs.clear();
     for (ConsumedRecord record : response.getRecordsList()) {
-      if (!reader.handle(inbox, new Received(record), Reader.Gate.OPEN)) {
+      if (!reader.handle(inbox, new Received(record))) {
         return false;
       }
     }
@@ -141,15 +141,17 @@ final class Transformer implements Runnable {
 
   private void publish(Destination destination, List<Common.Record> records) {
     PublishRequest.Builder request = destination.publishRequest();
-    long bytes = 0;
+    // The transaction grows with the partitions that it has written to.
+    long bytes = transaction.getSerializedSize();
     for (Common.Record record : records) {
-      if (!Destination.fits(request.getRecordsCount(), bytes, record.getSerializedSize())) {
+      int size = Batch.sizeOf(destination, record);
+      if (!Destination.fits(request.getRecordsCount(), bytes, size)) {
         publish(request);
         request.clearRecords();
-        bytes = 0;
+        bytes = transaction.getSerializedSize();
       }
       request.addRecords(record);
-      bytes += record.getSerializedSize();
+      bytes += size;
     }
     publish(request);
   }

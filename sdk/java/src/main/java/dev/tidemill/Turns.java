@@ -1,20 +1,26 @@
 package dev.tidemill;
 
 import java.util.List;
+import java.util.function.BooleanSupplier;
 
 /** What a busy assignment does: a turn of handler calls, or an attempt at a dead letter. */
 final class Turns {
   private static final long TURN_MS = 100;
   private static final int FAILURES_BEFORE_BACK_OFF = 5;
 
+  /** The turns that wait for a commit before their call. The monitor guards it. */
+  int awaitingCommit;
+
   private final Signal signal;
   private final Calls calls;
   private final Updates updates;
+  private final StreamState stream;
 
-  Turns(Signal signal, Calls calls, Updates updates) {
+  Turns(Signal signal, Calls calls, Updates updates, StreamState stream) {
     this.signal = signal;
     this.calls = calls;
     this.updates = updates;
+    this.stream = stream;
   }
 
   /** Handles one delivery or one list, or less. The caller must not hold the monitor. */
@@ -46,17 +52,34 @@ final class Turns {
     }
   }
 
+  /** Acts on a verdict that has arrived. The caller holds the monitor, and no turn is running. */
+  void followVerdict(Assignment assignment) {
+    if (assignment.verdict == Assignment.Verdict.GIVE_UP) {
+      assignment.retry.givenUp = true;
+      // If the record was dropped meanwhile, its dead letter is due when it returns.
+      assignment.deadLetterDue = assignment.backlog.size() > 0;
+      assignment.verdict = null;
+    } else if (assignment.verdict == Assignment.Verdict.RETRY) {
+      scheduleRetry(assignment, 0);
+      assignment.verdict = null;
+    }
+  }
+
   private boolean mayCall(Assignment assignment) {
     return assignment.active() && !signal.stopped();
   }
 
   private void handleDelivery(Assignment assignment) {
     Backlog backlog = assignment.backlog;
-    Deadline end = Deadline.in(TURN_MS);
+    // With this end, one reading of the clock for each record also covers the confirmation.
+    Deadline end = Deadline.earlier(Deadline.in(TURN_MS), stream.sureUntil);
     if (backlog.size() == 0) {
       backlog.open(calls.notices::gap);
     }
     Received record = backlog.first();
+    if (!stream.sure()) {
+      return;
+    }
     while (record != null && mayCall(assignment)) {
       if (handle(assignment, record)) {
         record = backlog.first();
@@ -74,6 +97,7 @@ final class Turns {
   /** Keeps the only handler during a backoff, so no other record comes between the attempts. */
   private void awaitRetry(Assignment assignment) {
     signal.await(assignment.retryAt.remainingMillis() + 1, () -> !mayCall(assignment));
+    signal.await(Signal.FOREVER_MS, () -> !mayCall(assignment) || stream.sure());
   }
 
   private void handleList(Assignment assignment) {
@@ -88,12 +112,12 @@ final class Turns {
     if (!alone) {
       backlog.fill(calls.batchSize, calls.notices::gap);
       Deadline due = backlog.firstArrived().plus(calls.batchWaitMs);
-      if (backlog.size() < calls.batchSize && !due.passed()) {
+      if (backlog.size() < calls.batchSize && !due.passed() && !backlog.isolated()) {
         assignment.listDue = due;
         return;
       }
     }
-    if (!mayCall(assignment)) {
+    if (!mayCall(assignment) || !stream.sure()) {
       return;
     } else if (alone || backlog.size() == 1) {
       assignment.singlesUntil = Math.max(assignment.singlesUntil, first.offset() + 1);
@@ -108,10 +132,12 @@ final class Turns {
       handleAfterCommit(assignment, records);
       return;
     }
-    Exception failure = calls.call(records);
-    if (signal.cancelled()) {
+    Exception failure =
+        calls.cancelOnLoss ? callUntilLost(assignment, records) : calls.call(records);
+    if (cancelled(assignment)) {
       return;
     } else if (failure == null) {
+      assignment.succeeded = true;
       processed(assignment, records.size());
     } else {
       Calls.logFailedList(records, failure);
@@ -129,13 +155,44 @@ final class Turns {
       assignment.deadLetterDue = true;
       return false;
     }
-    Exception failure = calls.call(record);
-    if (signal.cancelled() || failure != null && !skips(assignment, record, failure)) {
+    Exception failure =
+        calls.cancelOnLoss ? callUntilLost(assignment, List.of(record)) : calls.call(record);
+    if (cancelled(assignment) || failure != null && !skips(assignment, record, failure)) {
       return false;
+    } else if (failure == null && assignment.retry != null) {
+      // The cause was temporary, so the rest of a failed list is a list again.
+      assignment.singlesUntil = 0;
+    }
+    // Reading the volatile field is much cheaper than writing it.
+    if (failure == null && !assignment.succeeded) {
+      assignment.succeeded = true;
     }
     assignment.retry = null;
     processed(assignment, 1);
     return true;
+  }
+
+  /** Makes a call that the loss of its assignment interrupts. That never reaches a callback. */
+  private Exception callUntilLost(Assignment assignment, List<Received> records) {
+    synchronized (signal) {
+      if (assignment.ended) {
+        return null;
+      }
+      assignment.handler = Thread.currentThread();
+    }
+    try {
+      return calls.call(records);
+    } finally {
+      synchronized (signal) {
+        assignment.handler = null;
+        Thread.interrupted();
+      }
+    }
+  }
+
+  /** Returns whether the result of the last call must be ignored. */
+  private boolean cancelled(Assignment assignment) {
+    return signal.cancelled() || calls.cancelOnLoss && assignment.ended;
   }
 
   private static boolean resumesDeadLetter(Assignment assignment, Received record) {
@@ -156,38 +213,77 @@ final class Turns {
       assignment.retry = new Retry(record.offset());
     }
     boolean failing = false;
+    boolean exhausted = false;
     try {
       if (calls.skips(record, failure, assignment.retry)) {
         return true;
       } else if (assignment.retry.givenUp) {
         assignment.deadLetterDue = true;
+      } else if (calls.needsVerdict(assignment.retry)) {
+        exhausted = true;
       } else {
         failing = true;
         scheduleRetry(assignment, 0);
       }
       return false;
     } finally {
-      report(assignment, Texts.error(failure), failing ? record.offset() : -1);
+      String text = Texts.error(failure);
+      // The failure and the question about it must be in the same update.
+      synchronized (signal) {
+        failing |= exhausted && stream.resumable;
+        assignment.failed(text, failing ? record.offset() : -1);
+        noteCall(assignment, record, failure);
+        if (exhausted && stream.resumable) {
+          assignment.exhausted();
+          updates.hurry(false);
+        } else if (exhausted) {
+          assignment.verdict = Assignment.Verdict.GIVE_UP;
+        }
+      }
+    }
+  }
+
+  /** Notes a failed call for one record. A rejection shows that the handler works. */
+  private static void noteCall(Assignment assignment, Received record, Exception failure) {
+    if (failure instanceof Job.Reject) {
+      assignment.succeeded = true;
+    } else {
+      assignment.callFailed(record.offset());
     }
   }
 
   private void handleAfterCommit(Assignment assignment, List<Received> records) {
-    long end;
+    if (!commit(assignment, records.size())) {
+      return;
+    }
+    Exception failure = calls.call(records);
+    if (failure == null) {
+      assignment.succeeded = true;
+    } else if (!signal.cancelled()) {
+      String text = Texts.error(failure);
+      synchronized (signal) {
+        assignment.failed(text, -1);
+        if (records.size() == 1) {
+          noteCall(assignment, records.get(0), failure);
+        }
+      }
+      calls.skips(records.get(0), failure, new Retry(records.get(0).offset()));
+    }
+  }
+
+  /** Commits the first records, also through a resumption. Returns whether their call may start. */
+  private boolean commit(Assignment assignment, int records) {
     synchronized (signal) {
-      processed(assignment, records.size());
-      end = assignment.processed;
+      processed(assignment, records);
+      long end = assignment.processed;
+      BooleanSupplier committed = () -> assignment.committed >= end && stream.sure();
+      awaitingCommit++;
       updates.hurry(true);
       signal.await(
           Signal.FOREVER_MS,
-          () -> assignment.committed >= end || assignment.ended || signal.cancelled());
-      if (assignment.committed < end || signal.cancelled()) {
-        return;
-      }
-    }
-    Exception failure = calls.call(records);
-    if (failure != null && !signal.cancelled()) {
-      report(assignment, Texts.error(failure), -1);
-      calls.skips(records.get(0), failure, new Retry(records.get(0).offset()));
+          () -> committed.getAsBoolean() || assignment.ended || signal.cancelled());
+      awaitingCommit--;
+      return committed.getAsBoolean() && !signal.cancelled();
     }
   }
 

@@ -17,6 +17,7 @@ final class Updates {
   private static final int MAX_PER_REQUEST = 1000;
 
   private final Signal signal;
+  private final StreamState state;
   private final List<PartitionUpdate> actions = new ArrayList<>();
   // The assignments that are busy, or have been since the last report.
   private final Set<Assignment> watched = new LinkedHashSet<>();
@@ -24,8 +25,9 @@ final class Updates {
   private boolean urgent;
   private boolean commitNow;
 
-  Updates(Signal signal) {
+  Updates(Signal signal, StreamState state) {
     this.signal = signal;
+    this.state = state;
   }
 
   /** Reports the assignment's progress and failures at intervals, for as long as it is busy. */
@@ -53,7 +55,7 @@ final class Updates {
 
   /** Returns when the next report is due, or null if there is nothing to report. */
   Deadline due() {
-    return urgent || !watched.isEmpty() ? next : null;
+    return state.online && (urgent || !watched.isEmpty()) ? next : null;
   }
 
   void flush(Consumer<ConsumeStreamRequest> stream) {

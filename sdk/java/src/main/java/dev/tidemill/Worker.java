@@ -132,7 +132,9 @@ final class Worker implements Runnable {
     } else if (reopening.allowedAfter(current.error)) {
       described = !reopening.awaitsCreation(current.error);
       keepLeases(reopening.delayMs(current.error), signal::stopped);
-      reopening.countReconnect(signal, current.error);
+      if (!signal.stopped()) {
+        reopening.countReconnect(current.error);
+      }
     } else {
       fail(current.error);
     }

@@ -25,8 +25,6 @@ import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import tidemill.v1.AssignmentOffset;
-import tidemill.v1.CommitResponse;
 import tidemill.v1.ConsumeFailure;
 import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.ConsumerOuterClass.FetchedBatch;
@@ -195,8 +193,7 @@ class ConsumerTest {
     assertTrue(stream.commitNow);
     assertNull(calls.poll());
     stream.revoke(0);
-    var commit = AssignmentOffset.newBuilder().setAssignment(1).setOffset(1);
-    stream.send(ConsumeStreamResponse.newBuilder().addCommitted(commit));
+    stream.commit(0, 1);
     assertEquals(1, stream.awaitAction(0, PARTITION_ACTION_RELEASE).getProcessed());
     assertEquals(List.of("bad"), List.copyOf(calls));
   }
@@ -276,32 +273,12 @@ class ConsumerTest {
   }
 
   @Test
-  void anOlderBrokerWaitsAtAPausedPartitionAndIsAskedAgain() throws Exception {
-    client.pause("g", "t", 1);
-    client.consume(options.concurrency(2), this::handle);
-    var stream = broker.fallBack();
-    var paused = FakeBroker.response(1, 7, "b");
-    stream.responses().onNext(FakeBroker.response(0, 0, "a").toBuilder().mergeFrom(paused).build());
-    var progress = broker.progress.take();
-    assertEquals(List.of(new TopicPartition("t", 1).at(7)), progress.getPendingList());
-    assertEquals(List.of("a"), List.copyOf(calls));
-    client.resume("g", "t", 1);
-    broker.commits.take().reply(CommitResponse.getDefaultInstance());
-    stream.fail(Status.UNAVAILABLE);
-    broker.streams.take().assign(1).deliver(0, 1, "c");
-    expectCalls("a", "b", "c");
-  }
-
-  @Test
-  void atMostOnceOnAnOlderBrokerCommitsEachRecordFirst() throws Exception {
-    client.consume(options.atMostOnce(), this::handle);
-    var stream = broker.fallBack();
-    assertEquals(1, stream.request().getMaxRecords());
-    stream.responses().onNext(FakeBroker.response(0, 0, "a"));
-    var commit = broker.commits.take();
-    assertNull(calls.poll());
-    commit.reply(CommitResponse.getDefaultInstance());
-    expectCalls("a");
+  void aBrokerWithoutConsumeStreamMustBeUpgraded() throws Exception {
+    Subscription consumer = client.consume(options, this::handle);
+    broker.streams.take().fail(Status.UNIMPLEMENTED);
+    var error = assertThrows(TidemillException.class, consumer::await);
+    assertEquals("UNSUPPORTED", error.code());
+    assertTrue(error.getMessage().contains("upgrade the brokers to 0.5.0"), error.getMessage());
   }
 
   @Test

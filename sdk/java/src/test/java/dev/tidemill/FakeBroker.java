@@ -1,6 +1,5 @@
 package dev.tidemill;
 
-import com.google.protobuf.ByteString;
 import io.grpc.Server;
 import io.grpc.Status;
 import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
@@ -14,15 +13,11 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import tidemill.v1.AcknowledgeRequest;
-import tidemill.v1.CommitProgressRequest;
-import tidemill.v1.CommitRequest;
-import tidemill.v1.CommitResponse;
 import tidemill.v1.Common;
 import tidemill.v1.ConsumeRequest;
 import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
-import tidemill.v1.ConsumedRecord;
 import tidemill.v1.DescribeQueueRequest;
 import tidemill.v1.InitPublisherRequest;
 import tidemill.v1.InitPublisherResponse;
@@ -33,8 +28,6 @@ import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishDeadLetterRequest;
 import tidemill.v1.PublishDeadLetterResponse;
-import tidemill.v1.PublishRequest;
-import tidemill.v1.PublishResponse;
 import tidemill.v1.Queue;
 import tidemill.v1.QueuesGrpc;
 import tidemill.v1.ReceiveResponse;
@@ -49,13 +42,10 @@ final class FakeBroker implements AutoCloseable {
 
   final BlockingQueue<InitPublisherRequest> inits = new LinkedBlockingQueue<>();
   final Requests<PublishBatchRequest, PublishBatchResponse> batches = new Requests<>();
-  final Requests<PublishRequest, PublishResponse> publishes = new Requests<>();
   final Requests<PublishDeadLetterRequest, PublishDeadLetterResponse> deadLetters =
       new Requests<>();
   final BlockingQueue<FakeStream> streams = new LinkedBlockingQueue<>();
   final Requests<ConsumeRequest, ConsumeResponse> consumes = new Requests<>();
-  final Requests<CommitRequest, CommitResponse> commits = new Requests<>();
-  final BlockingQueue<CommitProgressRequest> progress = new LinkedBlockingQueue<>();
   final Requests<ReceiveStreamRequest, ReceiveResponse> credits = new Requests<>();
   final Requests<AcknowledgeRequest, SettleResponse> acknowledgements = new Requests<>();
   final Requests<ReleaseRequest, SettleResponse> releases = new Requests<>();
@@ -113,23 +103,6 @@ final class FakeBroker implements AutoCloseable {
     client = Client.connect(settings.server("127.0.0.1:" + server.getPort()));
   }
 
-  /** Returns a response of Consume with a token, and records of topic t at consecutive offsets. */
-  static ConsumeResponse response(int partition, long offset, String... values) {
-    var response = ConsumeResponse.newBuilder().setToken(ByteString.copyFromUtf8("token"));
-    for (int i = 0; i < values.length; i++) {
-      var record = ConsumedRecord.newBuilder().setTopic("t").setPartition(partition);
-      response.addRecords(
-          record.setOffset(offset + i).setValue(ByteString.copyFromUtf8(values[i])));
-    }
-    return response.build();
-  }
-
-  /** Refuses ConsumeStream as an older broker does, and returns the Consume that follows. */
-  Call<ConsumeRequest, ConsumeResponse> fallBack() throws InterruptedException {
-    streams.take().fail(Status.UNIMPLEMENTED);
-    return consumes.take();
-  }
-
   @Override
   public void close() {
     try {
@@ -159,11 +132,6 @@ final class FakeBroker implements AutoCloseable {
     }
 
     @Override
-    public void publish(PublishRequest r, StreamObserver<PublishResponse> to) {
-      publishes.add(r, to);
-    }
-
-    @Override
     public void publishDeadLetter(
         PublishDeadLetterRequest r, StreamObserver<PublishDeadLetterResponse> to) {
       deadLetters.add(r, to);
@@ -178,18 +146,6 @@ final class FakeBroker implements AutoCloseable {
     @Override
     public void consume(ConsumeRequest r, StreamObserver<ConsumeResponse> to) {
       consumes.add(r, to);
-    }
-
-    @Override
-    public void commit(CommitRequest r, StreamObserver<CommitResponse> to) {
-      commits.add(r, to);
-    }
-
-    @Override
-    public void commitProgress(CommitProgressRequest r, StreamObserver<CommitResponse> to) {
-      // On a slow machine this can come at any time, so it does not wait for the test.
-      progress.add(r);
-      new Call<>(r, to).reply(CommitResponse.getDefaultInstance());
     }
   }
 

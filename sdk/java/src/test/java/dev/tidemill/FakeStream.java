@@ -5,9 +5,12 @@ import io.grpc.Status;
 import io.grpc.stub.StreamObserver;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
+import tidemill.v1.AssignmentOffset;
 import tidemill.v1.Common;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
@@ -16,6 +19,7 @@ import tidemill.v1.PartitionAction;
 import tidemill.v1.PartitionAssignment;
 import tidemill.v1.PartitionDelivery;
 import tidemill.v1.PartitionUpdate;
+import tidemill.v1.RecordVerdict;
 
 /** The broker's side of a ConsumeStream for topic t. Partition N has the assignment N + 1. */
 final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
@@ -29,6 +33,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   private final StreamObserver<ConsumeStreamResponse> responses;
   private final Consumer<FakeStream> onStart;
   private final List<PartitionUpdate> updates = new ArrayList<>();
+  private boolean ended;
 
   FakeStream(StreamObserver<ConsumeStreamResponse> responses, Consumer<FakeStream> onStart) {
     this.responses = responses;
@@ -38,6 +43,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   static PartitionAssignment.Builder assignment(int partition) {
     return PartitionAssignment.newBuilder()
         .setId(partition + 1)
+        .setGrant(ByteString.copyFromUtf8("grant" + partition))
         .setTopic("t")
         .setPartition(partition);
   }
@@ -53,6 +59,32 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
 
   synchronized void send(ConsumeStreamResponse.Builder response) {
     responses.onNext(response.build());
+  }
+
+  /** Sends the first response of a resumable stream. */
+  FakeStream resume() {
+    var token = ByteString.copyFromUtf8("token");
+    send(ConsumeStreamResponse.newBuilder().setResumable(true).setResumeToken(token));
+    return this;
+  }
+
+  /** Confirms the member now, and then once a second until the stream ends. */
+  synchronized FakeStream confirm() {
+    if (!ended) {
+      send(ConsumeStreamResponse.newBuilder().setConfirmed(true));
+      CompletableFuture.delayedExecutor(1, TimeUnit.SECONDS).execute(this::confirm);
+    }
+    return this;
+  }
+
+  void commit(int partition, long offset) {
+    var commit = AssignmentOffset.newBuilder().setAssignment(partition + 1).setOffset(offset);
+    send(ConsumeStreamResponse.newBuilder().addCommitted(commit));
+  }
+
+  void verdict(int partition, long offset, boolean giveUp) {
+    var verdict = RecordVerdict.newBuilder().setAssignment(partition + 1).setOffset(offset);
+    send(ConsumeStreamResponse.newBuilder().addVerdicts(verdict.setGiveUp(giveUp)));
   }
 
   FakeStream assign(int partitions) {
@@ -77,6 +109,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   }
 
   synchronized void fail(Status status) {
+    ended = true;
     responses.onError(status.asException());
   }
 
@@ -118,12 +151,14 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   }
 
   @Override
-  public void onError(Throwable failure) {
+  public synchronized void onError(Throwable failure) {
+    ended = true;
     cancelled.countDown();
   }
 
   @Override
   public synchronized void onCompleted() {
+    ended = true;
     if (end.isOk()) {
       responses.onCompleted();
     } else {

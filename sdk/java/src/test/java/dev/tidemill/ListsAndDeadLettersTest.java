@@ -15,12 +15,12 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import tidemill.v1.CommitResponse;
 import tidemill.v1.PublishDeadLetterResponse;
-import tidemill.v1.PublishResponse;
 
 @Timeout(120)
 class ListsAndDeadLettersTest {
@@ -124,33 +124,37 @@ class ListsAndDeadLettersTest {
   }
 
   @Test
-  void onAnOlderBrokerTheLibraryCopiesTheRecordItself() throws Exception {
-    client.consumeBatches(options.deadLetterTopic("dead"), this::handle);
-    var response = FakeBroker.response(0, 4, "a", "?").toBuilder();
-    response
-        .getRecordsBuilder(1)
-        .addHeaders(Message.textHeader("tidemill-ttl-ms", "1"))
-        .addHeaders(Message.textHeader("mine", "kept"));
-    broker
-        .fallBack()
-        .responses()
-        .onNext(response.mergeFrom(FakeBroker.response(1, 0, "x", "y")).build());
-    broker.deadLetters.take().fail(Status.UNIMPLEMENTED);
-    var copy = broker.publishes.take();
-    var headers = copy.request().getRecords(0).getHeadersList().stream();
-    assertEquals(
-        List.of(
-            "mine=kept",
-            "tidemill-origin-queue=g",
-            "tidemill-origin-topic=t",
-            "tidemill-origin-partition=0",
-            "tidemill-origin-offset=5",
-            "tidemill-deliveries=1",
-            "tidemill-dead-letter-reason=rejected",
-            "tidemill-last-error=unknown"),
-        headers.map(header -> header.getKey() + "=" + header.getValue().toStringUtf8()).toList());
-    copy.reply(PublishResponse.getDefaultInstance());
-    broker.commits.take().reply(CommitResponse.getDefaultInstance());
-    assertEquals(List.of("a?", "a", "?", "xy"), List.copyOf(calls));
+  void anIsolatedDeliveryDoesNotWaitForItsListToFill() throws Exception {
+    client.consumeBatches(options.batchWait(Duration.ofMinutes(1)), this::handle);
+    FakeStream stream = broker.streams.take().resume().assign(1).confirm();
+    stream.deliver(FakeStream.delivery(0, 0, "a").setIsolated(true));
+    assertEquals("a", calls.poll(30, TimeUnit.SECONDS));
+  }
+
+  @Test
+  void afterATemporaryFailureTheRestIsAListAgain() throws Exception {
+    var outage = new AtomicInteger(2);
+    client.consumeBatches(
+        options,
+        records -> {
+          handle(records);
+          if (outage.getAndDecrement() > 0) {
+            throw new IOException("the database is down");
+          }
+        });
+    FakeStream stream = broker.streams.take().assign(1);
+    stream.deliver(0, 0, "a", "b", "c");
+    stream.awaitProcessed(0, 3);
+    assertEquals(List.of("abc", "a", "a", "bc"), List.copyOf(calls));
+    assertEquals(1, stream.updates(0).stream().mapToInt(u -> u.getFailed().getCalls()).sum());
+  }
+
+  @Test
+  void withoutVerdictsTheFifthFailureMakesADeadLetter() throws Exception {
+    client.consumeBatches(options.batchSize(1).deadLetterTopic("dead"), this::handle);
+    broker.streams.take().assign(1).deliver(0, 0, "!");
+    var call = broker.deadLetters.take();
+    assertEquals(5, call.request().getAttempts());
+    call.reply(PublishDeadLetterResponse.getDefaultInstance());
   }
 }

@@ -60,6 +60,8 @@ class OptionsTest {
         "atMostOnce", () -> client.consume(options().deadLetterTopic("d").atMostOnce(), none));
     assertInvalid(
         "concurrency", () -> client.transform(options().concurrency(1), "id", record -> List.of()));
+    assertInvalid(
+        "cancelOnLoss", () -> client.consume(options().cancelOnLoss().atMostOnce(), none));
     assertInvalid("partition", () -> client.read(ReadOptions.topic("t").offset(1)));
   }
 

@@ -9,6 +9,7 @@ import dev.tidemill.FakeBroker.Call;
 import io.grpc.Status;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -18,8 +19,6 @@ import org.junit.jupiter.api.Timeout;
 import tidemill.v1.Common;
 import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
-import tidemill.v1.PublishResponse;
-import tidemill.v1.PublishResult;
 import tidemill.v1.PublishedRun;
 import tidemill.v1.RecordList;
 
@@ -194,23 +193,31 @@ class PublishingTest {
   }
 
   @Test
-  void anOlderBrokerGetsTheSameRequestsThroughPublish() throws Exception {
-    var calls = List.of(sendLarge("a"), sendLarge("b"));
-    calls.forEach(call -> call.fail(Status.UNIMPLEMENTED));
-    for (int i = 0; i < 3; i++) {
-      var call = broker.publishes.take();
-      var publisher = call.request().getPublisher();
-      assertEquals(i, publisher.getSequence());
-      assertEquals("abc".substring(i, i + 1), call.request().getRecords(0).getKey().toStringUtf8());
-      if (i == 0) {
-        publishLarge("c");
-      }
-      var response =
-          PublishResponse.newBuilder().setPublisher(publisher.toBuilder().setSequence(i + 1));
-      call.reply(response.addResults(PublishResult.newBuilder().setOffset(i)).build());
+  void aBrokerWithoutPublishBatchWritesNothing() throws Exception {
+    sendLarge("a").fail(Status.UNIMPLEMENTED);
+    assertEquals(List.of("not written"), outcomes());
+    var failure = assertThrows(Exception.class, results.get(0)::join);
+    assertEquals("UNSUPPORTED", TidemillException.from(failure).code());
+  }
+
+  @Test
+  void requestsStayBelowOneMebibyteUnlessOneRecordIsLarger() throws Exception {
+    var calls =
+        new ArrayDeque<>(List.of(sendLarge("a"), sendLarge("b"), sendLarge("c"), sendLarge("d")));
+    for (int i = 0; i < 3 * (Destination.MAX_REQUEST_BYTES / 104); i++) {
+      client.publishAsync("t", Message.of(new byte[100]));
     }
-    assertEquals(List.of("0@0", "0@1", "0@2"), outcomes());
-    assertTrue(broker.batches.isEmpty());
+    client.publishAsync("t", Message.of(new byte[2 << 20]));
+    // Each response makes room for exactly one further request, so four stay in flight.
+    for (int i = 0; i < 4; i++) {
+      written(calls.remove(), 0);
+      calls.add(broker.batches.take());
+      int size = calls.getLast().request().getSerializedSize();
+      assertTrue(i < 3 ? size > 1_000_000 && size < (1 << 20) - 5 : size > 2 << 20, "" + size);
+    }
+    for (var call : calls) {
+      written(call, 0);
+    }
   }
 
   @Test

@@ -68,39 +68,8 @@ class RecordReaderTest {
   }
 
   @Test
-  void anOlderBrokersOtherPartitionsAreDropped() throws Exception {
-    var records = client.read(ReadOptions.topic("t").partition(1)).iterator();
-    var first = CompletableFuture.supplyAsync(records::next);
-    var stream = broker.fallBack();
-    for (int i = 0; i < 5; i++) {
-      stream.responses().onNext(FakeBroker.response(0, i, "other"));
-    }
-    stream.responses().onNext(FakeBroker.response(1, 8, "mine"));
-    assertEquals("mine", first.get().text());
-    stream.fail(Status.UNAVAILABLE);
-    var second = CompletableFuture.supplyAsync(records::next);
-    stream = broker.fallBack();
-    assertEquals(List.of(new TopicPartition("t", 1).at(9)), stream.request().getOffsetsList());
-    stream.responses().onNext(FakeBroker.response(1, 9, "next"));
-    assertEquals("next", second.get().text());
-  }
-
-  @Test
-  void onAnOlderBrokerOnlyTheFirstStreamStartsAtTheEnd() throws Exception {
-    var records = client.read(ReadOptions.topic("t").startAtLatest()).iterator();
-    var first = CompletableFuture.supplyAsync(records::next);
-    var stream = broker.fallBack();
-    assertTrue(stream.request().getStartAt().getLatest());
-    stream.fail(Status.UNAVAILABLE);
-    stream = broker.fallBack();
-    assertTrue(stream.request().getStartAt().getTimestampMs() > 0);
-    stream.responses().onNext(FakeBroker.response(0, 4, "new"));
-    assertEquals("new", first.get().text());
-  }
-
-  @Test
-  void untilEndNamesTheReleaseThatItNeeds() throws Exception {
-    var records = client.read(ReadOptions.topic("t").untilEnd()).iterator();
+  void aBrokerWithoutConsumeStreamMustBeUpgraded() throws Exception {
+    var records = client.read(ReadOptions.topic("t")).iterator();
     broker.streams.take().fail(Status.UNIMPLEMENTED);
     var error = assertThrows(TidemillException.class, records::hasNext);
     assertEquals("UNSUPPORTED", error.code());

@@ -1,0 +1,17 @@
+package dev.tidemill;
+
+/** What a consumer's stream permits. The consumer's monitor guards changes. */
+final class StreamState {
+  /** Whether the stream has had its first response, and has not ended. */
+  boolean online;
+
+  /** Whether the latest stream that had a response is resumable. */
+  boolean resumable;
+
+  /** Until when no other member can have the partitions, so that calls may start. */
+  volatile Deadline sureUntil = Deadline.in(0);
+
+  boolean sure() {
+    return !sureUntil.passed();
+  }
+}
