@@ -8,4 +8,4 @@ dir=${1:?usage: check.sh DIR}
 "$sdk/package.sh" "$dir"
 npm run --silent --prefix "$sdk" lint
 cp "$sdk/build/test/client.test.js" "$dir/"
-node --test "$sdk"/build/test/{logic,formats,connection,draining,lifecycle,publishing,consuming,reading,working,older-brokers}.test.js "$dir/client.test.js"
+node --test "$sdk"/build/test/{logic,formats,connection,draining,lifecycle,publishing,consuming,resuming,reading,working,opentelemetry}.test.js "$dir/client.test.js"

@@ -1,12 +1,12 @@
-// Makes the fields optional that a message has gained since version 0.4.0, in the generated stubs in build/gen.
+// Makes the fields optional that a message has gained since its first release, in the generated stubs in build/gen.
 // ts-proto requires every scalar field, so a program's existing request literals would neither compile nor be encoded.
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 
-const RELEASED_API = "../../e2e/releases/23204870/api.binpb";
+// The releases of this library, newest first: 0.5.0 and 0.4.0.
+const RELEASES = ["c398ddd7", "23204870"];
 const STUBS = "build/gen/tidemill/v1";
 
-const api = JSON.parse(execFileSync("buf", ["build", RELEASED_API, "-o", "-#format=json"], { maxBuffer: 64 << 20 }));
 const normalize = (name) => name.replaceAll("_", "").toLowerCase();
 
 /** Returns the generated name and the fields of each message, including the nested ones. */
@@ -29,7 +29,11 @@ function makeOptional(source, message, field) {
   return source;
 }
 
-const files = api.file.filter((file) => file.package === "tidemill.v1");
+const files = RELEASES.flatMap((commit) => {
+  const args = ["build", `../../e2e/releases/${commit}/api.binpb`, "-o", "-#format=json"];
+  const api = JSON.parse(execFileSync("buf", args, { maxBuffer: 64 << 20 }));
+  return api.file.filter((file) => file.package === "tidemill.v1");
+});
 const released = new Map(files.flatMap((file) => fieldsOf(file.messageType)));
 for (const name of readdirSync(STUBS)) {
   let source = readFileSync(`${STUBS}/${name}`, "utf8");

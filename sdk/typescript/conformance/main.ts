@@ -1,4 +1,5 @@
 // The program that the conformance suite drives. The pages in sdk/conformance describe its roles and events.
+import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, Reject, TidemillError, type Client, type ConsumedRecord, type Gap, type Traced } from "tidemill";
@@ -42,6 +43,12 @@ interface Arguments {
   name?: string;
   instance?: string;
   at_most_once?: boolean;
+  cancel_on_loss?: boolean;
+  slow_value?: string;
+  slow_ms?: number;
+  block?: boolean;
+  fail_file?: string;
+  crash_value?: string;
   prefetch?: number;
   report_starts?: boolean;
   report_counters?: boolean;
@@ -176,19 +183,35 @@ async function consume(client: Client): Promise<void> {
     name: args.name,
     instance: args.instance,
     atMostOnce: args.at_most_once,
+    cancelOnLoss: args.cancel_on_loss,
     waitForCreation,
     signal,
     onError: args.skip || args.retry ? () => (args.skip ? ("skip" as const) : ("retry" as const)) : undefined,
     onGap,
   };
   let running = 0;
-  const handle = async (records: ConsumedRecord[]): Promise<void> => {
+  let slowValue = args.slow_value;
+  const handle = async (records: ConsumedRecord[], lost?: AbortSignal): Promise<void> => {
     const all = records.map(recordFields);
     const start = { topic: all[0]?.topic, partition: all[0]?.partition, offset: all[0]?.offset };
+    const slow = all.some(({ value }) => value === slowValue);
+    if (slow) slowValue = undefined;
+    const sleepMs = slow ? args.slow_ms : args.handler_ms;
     running++;
     try {
       if (args.report_starts) await emit("started", { ...start, running });
-      if (args.handler_ms) await sleep(args.handler_ms);
+      try {
+        if (slow && args.block) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sleepMs ?? 0);
+        else if (sleepMs) await sleep(sleepMs, undefined, { signal: lost });
+      } catch (error) {
+        await emit("cancelled", start);
+        throw error;
+      }
+      if (all.some(({ value }) => value === args.crash_value)) process.exit(42);
+      if (args.fail_file !== undefined && existsSync(args.fail_file)) {
+        await emit("failed", all[0]);
+        throw new Error(args.fail_text ?? `${args.fail_file} exists`);
+      }
       const bad = all.find(({ value }) => value === args.fail_value);
       if (bad && shouldFail(bad.value)) {
         await emit("failed", bad);
@@ -203,7 +226,7 @@ async function consume(client: Client): Promise<void> {
   if (args.paused?.length) client.pause(args.group, args.topics[0] ?? "", ...args.paused);
   const consuming =
     args.batch_size === undefined
-      ? client.consume(topics, options, (record) => handle([record]))
+      ? client.consume(topics, options, (record, lost?: AbortSignal) => handle([record], lost))
       : client.consumeBatches(topics, options, handle);
   await Promise.race([consuming, args.commands ? obey(client).then(() => consuming) : consuming]);
 }

@@ -15,7 +15,9 @@ for versions in oldest newest; do
     cp -r "$sdk/build/test" "$sdk/build/hosts" "$copy/"
     (
         cd "$copy"
-        npm pkg delete devDependencies
+        # Of the tools, the tests need only OpenTelemetry.
+        mapfile -t tools < <(node -p 'Object.keys(require("./package.json").devDependencies).join("\n")' | grep -v ^@opentelemetry/)
+        npm pkg delete "${tools[@]/#/devDependencies.}"
         # Without a lock file npm takes the newest version of a range, and without its caret a range is its oldest version.
         [[ $versions == newest ]] || { sed 's/": "^/": "/' package.json >pinned.json && mv pinned.json package.json; }
         npm install --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error

@@ -1,10 +1,13 @@
 import { Backlog, type Pending } from "./backlog.js";
+import type { Confirmation } from "./confirmation.js";
 import { Progress, type ConsumeStream } from "./consume-stream.js";
 import type { ConsumerContext } from "./consumer-context.js";
+import { TidemillError } from "./errors.js";
 import { Retry } from "./failures.js";
 import { PartitionAction, type PartitionAssignment, type PartitionDelivery } from "./gen/tidemill/v1/messages.js";
-import { describePlace } from "./records.js";
-import type { Task } from "./scheduler.js";
+import type { RecordVerdict, ResumedAssignment } from "./gen/tidemill/v1/messages.js";
+import { describePlace, type ConsumedRecord } from "./records.js";
+import type { Scheduler, Task } from "./scheduler.js";
 import { Condition } from "./waiting.js";
 
 const {
@@ -19,18 +22,35 @@ const TURN_MS = 100;
 /** From this failure of a record on, the partition's records wait on the broker instead of filling the window. */
 const BACK_OFF_FAILURES = 5;
 
-/** A record that needs a dead letter or a backoff, neither of which occupies a handler. */
+/** A record that needs a verdict, a dead letter or a backoff, none of which occupies a handler. */
 interface Stuck {
   pending: Pending;
   retry: Retry;
 }
 
-/** Handles one partition for as long as one stream has it, by the rules of sdk/contract/consuming.md. */
+/** What an assignment needs of its member. */
+export interface Membership {
+  readonly scheduler: Scheduler;
+  readonly confirmation: Confirmation;
+  readonly resumable: boolean;
+  onTurnStart(assignment: Assignment): void;
+  onTurnEnd(assignment: Assignment): void;
+  onRelease(assignment: Assignment): void;
+}
+
+/** Handles one partition for as long as the member has it, by the rules of sdk/contract/consuming.md. */
 export class Assignment implements Task {
+  readonly id: bigint;
   readonly key: string;
+  /** Whether the turn waits for a commit before it calls the handler. */
+  awaitsCommit = false;
   private readonly backlog: Backlog;
   private readonly progress: Progress;
   private running = false;
+  /** How many of the first records the running turn needs. */
+  private inUse = 0;
+  /** With `cancelOnLoss`: cancels the running handler. */
+  private cancellation: AbortController | undefined;
   private paused = false;
   private revoked = false;
   private ended = false;
@@ -38,7 +58,12 @@ export class Assignment implements Task {
   private action = RESUME;
   private rewinds = 0n;
   private committed: bigint;
-  private readonly commits = new Condition();
+  /** The highest `nextOffset` that was delivered. */
+  private received: bigint;
+  private isolatedUntil = 0n;
+  private verdict: RecordVerdict | undefined;
+  /** Wakes the running turn. */
+  private readonly changed = new Condition();
   private retry: Retry | undefined;
   /** The records before this offset were in a list that failed, so each gets a list of its own. */
   private singlyUntil = 0n;
@@ -49,14 +74,15 @@ export class Assignment implements Task {
 
   constructor(
     private readonly context: ConsumerContext,
+    private readonly member: Membership,
     stream: ConsumeStream,
     private readonly assignment: PartitionAssignment,
-    private readonly onRelease: () => void,
   ) {
+    this.id = assignment.id;
     this.key = describePlace(assignment);
     this.backlog = new Backlog(assignment, context.notices);
     this.progress = new Progress(stream, assignment, this.backlog);
-    this.committed = assignment.offset;
+    this.committed = this.received = assignment.offset;
   }
 
   /** Whether the broker has confirmed all progress. */
@@ -65,14 +91,26 @@ export class Assignment implements Task {
   }
 
   deliver(delivery: PartitionDelivery): void {
+    if (delivery.nextOffset > this.received) this.received = delivery.nextOffset;
     if (delivery.rewinds < this.rewinds || this.revoked) return;
+    if (delivery.isolated) this.isolatedUntil = delivery.nextOffset;
     this.backlog.push(delivery);
     this.step();
   }
 
   confirm(offset: bigint): void {
     if (offset > this.committed) this.committed = offset;
-    this.commits.notify();
+    this.wake();
+  }
+
+  applyVerdict(verdict: RecordVerdict): void {
+    this.verdict = verdict;
+    this.wake();
+  }
+
+  /** Has the running turn check what it waits for. */
+  wake(): void {
+    this.changed.notify();
   }
 
   checkPause(): void {
@@ -87,16 +125,40 @@ export class Assignment implements Task {
     this.step();
   }
 
-  /** Ends the assignment without a release. A running handler continues. */
+  /** Ends the assignment without a release. A running handler continues, unless `cancelOnLoss` is set. */
   end(): void {
     this.ended = true;
     clearTimeout(this.backoffTimer);
-    this.commits.notify();
+    this.cancellation?.abort(new TidemillError("CANCELLED", `the consumer has lost ${this.key}`));
+    this.step();
+  }
+
+  /** Drops the queued records after the end of a stream. The running turn continues. */
+  suspend(): void {
+    this.backlog.clear(this.inUse);
+    this.interruption?.abort();
+    this.step();
+  }
+
+  toResumed(): ResumedAssignment {
+    const { id, received, revoked } = this;
+    return { id, grant: this.assignment.grant ?? Buffer.alloc(0), processed: this.backlog.offset, received, revoked };
+  }
+
+  /** Continues on a new stream, which knows only what `toResumed` returned when it was opened. */
+  resume(stream: ConsumeStream): void {
+    const backsOff = this.action !== RESUME && this.backoffTimer && !this.paused && !this.revoked;
+    [this.progress.stream, this.action, this.rewinds] = [stream, RESUME, 0n];
+    // Only a release ends an assignment that the member keeps.
+    if (this.ended) this.progress.send(RELEASE);
+    else if (backsOff) this.rewind(BACK_OFF);
+    else if (this.progress.isChanged || !this.isCommitted) this.progress.send(undefined, this.awaitsCommit);
     this.step();
   }
 
   async run(freeHandler: () => void): Promise<void> {
     this.running = true;
+    this.member.onTurnStart(this);
     try {
       const stuck = await this.turn();
       freeHandler();
@@ -105,8 +167,9 @@ export class Assignment implements Task {
     } catch (error) {
       this.context.fail(error);
     }
-    this.running = false;
+    [this.running, this.inUse] = [false, 0];
     this.step();
+    this.member.onTurnEnd(this);
   }
 
   private mayCall(): boolean {
@@ -116,20 +179,21 @@ export class Assignment implements Task {
   /** Acts on the current state. While a turn runs, that is left to its end. */
   private step(): void {
     if (!this.mayCall()) this.interruption?.abort();
+    this.wake();
     if (this.running) return;
     clearTimeout(this.listTimer);
     if (this.ended) this.backlog.clear();
     else if (this.revoked) {
       this.progress.send(RELEASE);
       this.end();
-      this.onRelease();
+      this.member.onRelease(this);
     } else if (this.paused) {
       if (this.action !== PAUSE) this.rewind(PAUSE);
     } else if (this.action !== RESUME && !this.backoffTimer) this.progress.send((this.action = RESUME));
 
     const waitMs = this.mayCall() && !this.backoffTimer ? this.waitMs() : Infinity;
-    if (waitMs <= 0) this.context.scheduler.add(this);
-    else this.context.scheduler.remove(this);
+    if (waitMs <= 0) this.member.scheduler.add(this);
+    else this.member.scheduler.remove(this);
     if (waitMs > 0 && waitMs < Infinity) this.listTimer = setTimeout(() => this.step(), Math.ceil(waitMs));
   }
 
@@ -143,7 +207,8 @@ export class Assignment implements Task {
     const { batchSize, batchWaitMs } = this.context.settings;
     const first = this.backlog.at(0);
     if (!first) return Infinity;
-    if (this.backlog.size >= batchSize || first.offset < this.singlyUntil) return 0;
+    if (this.backlog.size >= batchSize || first.offset < this.singlyUntil || first.offset < this.isolatedUntil)
+      return 0;
     return first.arrived + batchWaitMs - performance.now();
   }
 
@@ -159,37 +224,68 @@ export class Assignment implements Task {
     const { backlog } = this;
     const { handler, pacer, settings, connection } = this.context;
     if (pacer.isDue(performance.now())) await pacer.pause();
-    const end = performance.now() + TURN_MS;
-    const { each, list: handleList } = handler;
-    const count = await this.prepare();
-    for (let pending; count > 0 && this.mayCall() && (pending = backlog.first());) {
-      if (this.retry?.deadLetter && this.retry.position.offset === pending.offset)
-        return { pending, retry: this.retry };
-      const list = handleList && backlog.records(count);
-      if (settings.atMostOnce && !(await this.commitFirst(count))) break;
+    const { confirmation } = this.member;
+    const count = (this.inUse = await this.prepare());
+    let now = performance.now();
+    const end = now + TURN_MS;
+    for (let pending; count > 0 && this.mayCall() && confirmation.isValid(now) && (pending = backlog.first());) {
+      const retry = this.retry?.position.offset === pending.offset ? this.retry : undefined;
+      if (retry?.deadLetter) return { pending, retry };
+      const input = handler.list ? backlog.records(count) : pending.record;
+      if (settings.atMostOnce) {
+        await this.commitFirst(count);
+        if (!this.isCommitted || !confirmation.isValid() || connection.abandoned.aborted) break;
+      }
       try {
-        const result = list ? handleList(list) : each?.(pending.record);
+        const result = this.call(input);
         if (isThenable(result)) await result;
       } catch (error) {
-        const stuck = connection.abandoned.aborted ? undefined : await this.failed(error, pending, count);
+        if (this.finishCall() || connection.abandoned.aborted) break;
+        const stuck = await this.failed(error, pending, count);
         if (!stuck || !settings.retriesFirst) return stuck;
         await this.awaitRetry(stuck.retry);
+        now = performance.now();
         continue;
       }
+      if (this.finishCall()) break;
       connection.counters.handled += count;
+      // The cause of the failure was temporary, so the remaining records form a list again.
+      if (retry) this.singlyUntil = 0n;
       if (!settings.atMostOnce) this.advance(count);
-      const now = performance.now();
-      if (list || now >= end) break;
-      if (pacer.isDue(now)) await pacer.pause();
+      if (!this.ended) this.progress.succeeded();
+      now = performance.now();
+      if (handler.list || now >= end) break;
+      if (pacer.isDue(now)) {
+        await pacer.pause();
+        now = performance.now();
+      }
     }
     return undefined;
   }
 
+  private call(input: ConsumedRecord | ConsumedRecord[]): unknown {
+    const { handler, settings } = this.context;
+    const handle = (handler.list ?? handler.each) as (records: typeof input, signal?: AbortSignal) => unknown;
+    // A handler that is written without the option may have a second parameter of its own.
+    if (settings.cancelOnLoss === undefined) return handle(input);
+    const cancellation = new AbortController();
+    if (settings.cancelOnLoss) this.cancellation = cancellation;
+    return handle(input, cancellation.signal);
+  }
+
+  /** Returns whether the call that has just ended was cancelled, so that its result is ignored. */
+  private finishCall(): boolean {
+    const { cancellation } = this;
+    this.cancellation = undefined;
+    return cancellation !== undefined && cancellation.signal.aborted;
+  }
+
   /** Keeps the only handler during a backoff, so that no other record comes between the attempts. */
   private async awaitRetry({ backoff }: Retry): Promise<void> {
-    if (!this.mayCall()) return;
-    this.interruption = new AbortController();
-    await backoff.wait(0, this.interruption.signal, this.context.stopping);
+    if (!this.mayCall() || this.progress.stream.ended) return;
+    const { signal } = (this.interruption = new AbortController());
+    await backoff.wait(0, signal, this.context.stopping);
+    await this.changed.until(() => this.member.confirmation.isValid() || signal.aborted || !this.mayCall());
     this.interruption = undefined;
   }
 
@@ -219,13 +315,13 @@ export class Assignment implements Task {
     if (!this.ended) this.progress.advanced();
   }
 
-  /** Commits the first records before they are handled. Returns false if the assignment ends before the confirmation. */
-  private async commitFirst(count: number): Promise<boolean> {
+  /** Commits the first records before they are handled. Returns when the handler may start, or the assignment ends. */
+  private async commitFirst(count: number): Promise<void> {
     this.advance(count);
-    const { offset } = this.backlog;
     this.progress.send(undefined, true);
-    await this.commits.until(() => this.committed >= offset || this.ended);
-    return this.committed >= offset && !this.context.connection.abandoned.aborted;
+    [this.awaitsCommit, this.inUse] = [true, 0];
+    await this.changed.until(() => this.ended || (this.isCommitted && this.member.confirmation.isValid()));
+    this.awaitsCommit = false;
   }
 
   private async failed(error: unknown, pending: Pending, count: number): Promise<Stuck | undefined> {
@@ -234,6 +330,7 @@ export class Assignment implements Task {
     if (!this.ended) this.progress.failed(error, !settings.atMostOnce);
     if (settings.atMostOnce) {
       await policy.recordFailed(error, pending.record, new Retry(position));
+      if (count === 1) this.reportOutcome(error, pending);
       return undefined;
     }
     const last = this.backlog.at(count - 1) ?? pending;
@@ -244,16 +341,41 @@ export class Assignment implements Task {
     }
     // Compaction can remove a record while its partition backs off.
     const retry = (this.retry = this.retry?.position.offset === pending.offset ? this.retry : new Retry(position));
-    if (!(await policy.recordFailed(error, pending.record, retry))) return { pending, retry };
+    const skipped = await policy.recordFailed(error, pending.record, retry);
+    this.reportOutcome(error, pending);
+    if (!skipped) return { pending, retry };
     this.advance(1);
     return undefined;
+  }
+
+  /** Reports a failed call for one record, from which the broker tells an outage from a bad record. */
+  private reportOutcome(error: unknown, { offset }: Pending): void {
+    if (this.ended) return;
+    if (this.context.policy.isRejection(error)) this.progress.succeeded();
+    else this.progress.failedAt(offset);
+  }
+
+  /** Returns whether a record that has used up the default number of attempts is to become a dead letter. */
+  private async mayGiveUp(offset: bigint): Promise<boolean> {
+    if (!this.member.resumable) return true;
+    const { stream } = this.progress;
+    if (this.ended || stream.ended) return false;
+    this.verdict = undefined;
+    this.progress.exhausted(offset);
+    const giveUp = (): boolean | undefined => (this.verdict?.offset === offset ? this.verdict.giveUp : undefined);
+    const isOver = (): boolean => stream.ended || this.ended || this.revoked || this.context.stopping.aborted;
+    await this.changed.until(() => giveUp() !== undefined || isOver());
+    return giveUp() ?? false;
   }
 
   /** Writes the record's dead letter if it is to have one, and starts a backoff if the record is then still there. */
   private async recover({ pending, retry }: Stuck): Promise<void> {
     let minimumMs = 0;
+    const { exhausted } = retry;
+    retry.exhausted = undefined;
+    if (exhausted && (await this.mayGiveUp(pending.offset))) retry.deadLetter = exhausted;
     if (retry.deadLetter && !this.ended) {
-      const error = await this.context.policy.writeDeadLetter(retry.deadLetter, retry.position, pending.record);
+      const error = await this.context.policy.writeDeadLetter(retry.deadLetter, retry.position);
       if (!error) {
         this.advance(1);
         return;

@@ -58,7 +58,7 @@ export class Backlog {
 
   /** Starts on the next delivery, unless one is being decoded. It reports the gap before its records. */
   async open(): Promise<void> {
-    const next = this.current ? undefined : this.unopened.shift();
+    const next = this.current ? undefined : this.unopened[0];
     if (!next) return;
     const { gap, nextOffset } = next.delivery;
     // After a rewind, the broker reports the same gap again.
@@ -66,7 +66,12 @@ export class Backlog {
       await this.notices.gap(this.assignment, { ...gap, from: gap.from > this.gapsUntil ? gap.from : this.gapsUntil });
       this.gapsUntil = gap.to;
     }
+    // The records can be dropped during the callback.
+    if (next !== this.unopened[0]) return;
+    this.unopened.shift();
     this.current = next;
+    // A resumed stream repeats the records of a handler that was running when it was opened.
+    if (next.from < this.decodedUntil) next.from = this.decodedUntil;
     this.ends.push(nextOffset);
   }
 
@@ -78,7 +83,8 @@ export class Backlog {
     while (this.size < count) {
       const record = current.next();
       if (!record) {
-        [this.current, this.decodedUntil] = [undefined, current.delivery.nextOffset];
+        const { nextOffset } = current.delivery;
+        [this.current, this.decodedUntil] = [undefined, nextOffset > current.from ? nextOffset : current.from];
         return;
       }
       ({ offset } = record);
@@ -116,16 +122,19 @@ export class Backlog {
     return this.ends.length < ends.length;
   }
 
-  /** Drops all records, and keeps the offset. */
-  clear(): void {
-    this.decodedUntil = this.offset;
-    [this.unopened, this.current, this.decoded, this.removed, this.ends] = [[], undefined, [], 0, []];
+  /** Drops all records except the first `keep` decoded ones, and keeps the offset. */
+  clear(keep = 0): void {
+    this.decodedUntil = this.at(keep)?.offset ?? this.decodedUntil;
+    const kept = this.decoded.slice(this.removed, this.removed + keep);
+    [this.unopened, this.current, this.decoded, this.removed, this.ends] = [[], undefined, kept, 0, []];
   }
 }
 
 /** Returns the records of one delivery, whether the broker has decoded them or not. */
 class DeliveryReader {
   readonly arrived = performance.now();
+  /** The records before this offset are skipped. */
+  from: bigint;
   private batch: BatchReader | undefined;
   private nextBatch = 0;
   private nextRecord = 0;
@@ -133,7 +142,9 @@ class DeliveryReader {
   constructor(
     private readonly place: Place,
     readonly delivery: PartitionDelivery,
-  ) {}
+  ) {
+    this.from = delivery.offset;
+  }
 
   get isEmpty(): boolean {
     const { gap, batches, records } = this.delivery;
@@ -145,7 +156,7 @@ class DeliveryReader {
     for (;;) {
       const record = this.batch?.next();
       if (record) {
-        if (record.offset >= delivery.offset && record.offset < delivery.nextOffset) return record;
+        if (record.offset >= this.from && record.offset < delivery.nextOffset) return record;
         continue;
       }
       const stored = delivery.batches[this.nextBatch++];
@@ -155,7 +166,8 @@ class DeliveryReader {
   }
 
   private nextDecoded(): ConsumedRecord | undefined {
-    const record = this.delivery.records[this.nextRecord++];
+    let record = this.delivery.records[this.nextRecord++];
+    while (record && record.offset < this.from) record = this.delivery.records[this.nextRecord++];
     if (!record) return undefined;
     const { topic, partition } = this.place;
     const { offset, key, value, headers, timestampMs } = record;

@@ -1,5 +1,12 @@
 import { Connection, type Limits, type StubClass } from "./connection.js";
-import type { BatchHandler, ConsumeOptions, Handler, RecordHandler, Topics } from "./consume-options.js";
+import type {
+  BatchHandler,
+  CancellableHandler,
+  ConsumeOptions,
+  Handler,
+  RecordHandler,
+  Topics,
+} from "./consume-options.js";
 import { ConsumerContext } from "./consumer-context.js";
 import { consume } from "./consumer.js";
 import type { Counters } from "./counters.js";
@@ -126,17 +133,35 @@ export class Client {
     return this.producer.flush();
   }
 
+  /** With `cancelOnLoss`, the handler also gets a signal. */
+  consume(
+    topics: Topics,
+    options: ConsumeOptions & { cancelOnLoss: boolean },
+    handler: CancellableHandler<ConsumedRecord>,
+  ): Promise<void>;
   /**
    * Calls the handler for each record, in order per partition, and commits after it. Delivery is at least once, and a
    * partition that retries holds up no other, except as `onError` describes. It resolves after the signal or
    * {@link close} has stopped it, and rejects if a retry cannot help.
    */
-  consume(topics: Topics, options: ConsumeOptions, handler: RecordHandler): Promise<void> {
+  consume(topics: Topics, options: ConsumeOptions, handler: RecordHandler): Promise<void>;
+  consume(topics: Topics, options: ConsumeOptions, handler: CancellableHandler<ConsumedRecord>): Promise<void> {
     return this.runConsumer(topics, options, { each: handler });
   }
 
+  /** With `cancelOnLoss`, the handler also gets a signal. */
+  consumeBatches(
+    topics: Topics,
+    options: ConsumeOptions & { cancelOnLoss: boolean },
+    handler: CancellableHandler<ConsumedRecord[]>,
+  ): Promise<void>;
   /** Like {@link consume}, with a handler for lists of up to `batchSize` records of one partition. */
-  consumeBatches(topics: Topics, options: ConsumeOptions, handler: BatchHandler): Promise<void> {
+  consumeBatches(topics: Topics, options: ConsumeOptions, handler: BatchHandler): Promise<void>;
+  consumeBatches(
+    topics: Topics,
+    options: ConsumeOptions,
+    handler: CancellableHandler<ConsumedRecord[]>,
+  ): Promise<void> {
     return this.runConsumer(topics, options, { list: handler });
   }
 
@@ -186,7 +211,7 @@ export class Client {
 
   /**
    * Creates a topic. It also succeeds, and changes nothing, if the topic exists with the named settings and at least as
-   * many partitions. Brokers before 0.5.0 require the same partitions and settings, and ignore `keepExisting`.
+   * many partitions.
    */
   createTopic(name: string, { partitions = 1, settings, keepExisting, signal }: TopicOptions = {}): Promise<void> {
     return this.run(signal, async (stop) => {

@@ -21,6 +21,9 @@ export type RecordHandler = (record: ConsumedRecord) => unknown;
  */
 export type BatchHandler = (records: ConsumedRecord[]) => unknown;
 
+/** A handler of a consumer with `cancelOnLoss`. The signal is aborted when another member may have the partition. */
+export type CancellableHandler<Input> = (input: Input, signal: AbortSignal) => unknown;
+
 /** The settings of any member of a group. If a callback throws, the member stops and rejects with that error. */
 export interface GroupOptions extends NoticeOptions {
   /** The consumer group, whose members share the partitions and the committed offsets. */
@@ -50,22 +53,32 @@ export interface GroupOptions extends NoticeOptions {
 
 /** The settings of a consumer. */
 export interface ConsumeOptions extends GroupOptions {
-  /** How many partitions are handled at once, from 1 to 10,000. Brokers before 0.5.0 allow only 1. Default: 1. */
+  /** How many partitions are handled at once, from 1 to 10,000. Default: 1. */
   concurrency?: number;
   /** Only for `consumeBatches`: the most records in a list, from 1 to 100,000. Default: 500. */
   batchSize?: number;
   /** Only for `consumeBatches`: how long a record waits for its list to fill, from 0 to 60,000. Default: 100. */
   batchWaitMs?: number;
-  /** An existing topic that gets a record after `maxAttempts` failures, or when the handler throws `Reject`. */
+  /** An existing topic for the records that keep failing or ending the process, and for those that throw `Reject`. */
   deadLetterTopic?: string;
-  /** Only with `deadLetterTopic`: how often the handler is called for a record, at least 1. Default: 5. */
+  /**
+   * Only with `deadLetterTopic`: how often the handler is called for a record, at least 1. Default: 5, and more while
+   * the broker sees an outage, in which all records fail. Setting it gives that protection up.
+   */
   maxAttempts?: number;
   /** Commits each record or list before its handler is called, and retries nothing. Default: false. */
   atMostOnce?: boolean;
+  /**
+   * Passes the handler an `AbortSignal` as its second argument, which is aborted if the partition is lost or `close`
+   * reaches its time limit. The result of such a call is ignored. It excludes `atMostOnce`. Default: false.
+   */
+  cancelOnLoss?: boolean;
 }
 
 /** A consumer's handler, for single records or for lists. */
-export type Handler = { each: RecordHandler; list?: undefined } | { list: BatchHandler; each?: undefined };
+export type Handler =
+  | { each: CancellableHandler<ConsumedRecord>; list?: undefined }
+  | { list: CancellableHandler<ConsumedRecord[]>; each?: undefined };
 
 /** A consumer's checked options, with their defaults. */
 export interface ConsumerSettings {
@@ -74,8 +87,11 @@ export interface ConsumerSettings {
   batchSize: number;
   batchWaitMs: number;
   deadLetterTopic: string | undefined;
-  maxAttempts: number;
+  /** Undefined if the broker decides. */
+  maxAttempts: number | undefined;
   atMostOnce: boolean;
+  /** Undefined if the handler gets no signal. */
+  cancelOnLoss: boolean | undefined;
   /** Whether a record that has failed is retried before any other. */
   retriesFirst: boolean;
 }
@@ -107,20 +123,25 @@ export function toStartAt(start: unknown): StartAt {
 }
 
 export function toConsumerSettings(connection: Connection, options: ConsumeOptions, lists: boolean): ConsumerSettings {
-  const { deadLetterTopic, atMostOnce } = options;
+  const { deadLetterTopic, atMostOnce, cancelOnLoss } = options;
   const hasDeadLetters = deadLetterTopic !== undefined;
   if (!lists) ignoreOptions(connection, options, ["batchSize", "batchWaitMs"], "only consumeBatches uses it");
   if (hasDeadLetters) nonEmpty("deadLetterTopic", deadLetterTopic);
   else ignoreOptions(connection, options, ["maxAttempts"], "it needs a deadLetterTopic");
   if (atMostOnce && hasDeadLetters)
     throw invalid("invalid option deadLetterTopic: it cannot be combined with atMostOnce");
+  if (atMostOnce && cancelOnLoss) throw invalid("invalid option cancelOnLoss: it cannot be combined with atMostOnce");
   return {
     concurrency: integer("concurrency", options.concurrency ?? 1, 1, 10_000),
     batchSize: lists ? integer("batchSize", options.batchSize ?? 500, 1, 100_000) : 1,
     batchWaitMs: lists ? integer("batchWaitMs", options.batchWaitMs ?? 100, 0, 60_000) : 0,
     deadLetterTopic,
-    maxAttempts: hasDeadLetters ? integer("maxAttempts", options.maxAttempts ?? 5, 1, 2 ** 32 - 1) : Infinity,
+    maxAttempts:
+      hasDeadLetters && options.maxAttempts != null
+        ? integer("maxAttempts", options.maxAttempts, 1, 2 ** 32 - 1)
+        : undefined,
     atMostOnce: Boolean(atMostOnce),
+    cancelOnLoss,
     retriesFirst: !lists && mayCountFailures(options),
   };
 }

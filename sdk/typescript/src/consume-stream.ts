@@ -5,7 +5,7 @@ import type { Connection } from "./connection.js";
 import { TidemillError } from "./errors.js";
 import { ConsumeStreamStart, PartitionAction } from "./gen/tidemill/v1/messages.js";
 import type { ConsumeStreamRequest, ConsumeStreamResponse } from "./gen/tidemill/v1/messages.js";
-import type { PartitionAssignment, PartitionUpdate } from "./gen/tidemill/v1/messages.js";
+import type { FailedRecord, PartitionAssignment, PartitionUpdate } from "./gen/tidemill/v1/messages.js";
 import { errorText } from "./text.js";
 import { onAbort } from "./waiting.js";
 
@@ -13,12 +13,13 @@ import { onAbort } from "./waiting.js";
 const REPORT_DELAY_MS = 50;
 /** This keeps a request small even if every update has an error's text. */
 const MAX_UPDATES = 1000;
-const CLOSE_MS = 15_000;
 
 /** One ConsumeStream call. It collects the updates of all assignments into few requests. */
 export class ConsumeStream {
   /** Whether the broker has responded. */
   accepted = false;
+  /** Whether this side is closed. */
+  isClosed = false;
   ended = false;
   /** Why the stream ended, unless that was OK. */
   error: TidemillError | undefined;
@@ -28,13 +29,12 @@ export class ConsumeStream {
   private commitNow = false;
   private soon: NodeJS.Immediate | undefined;
   private later: NodeJS.Timeout | undefined;
-  private closeTimer: NodeJS.Timeout | undefined;
   private readonly forgetClose: (() => void) | undefined;
 
   constructor(
     connection: Connection,
     start: Partial<ConsumeStreamStart>,
-    onResponse: (response: ConsumeStreamResponse) => void,
+    onResponse: (response: ConsumeStreamResponse, isFirst: boolean) => void,
     private readonly onEnd: () => void,
   ) {
     this.call = connection.messages.consumeStream();
@@ -42,8 +42,9 @@ export class ConsumeStream {
     this.call.on("end", () => this.end(undefined));
     this.call.on("data", (response: ConsumeStreamResponse) => {
       if (this.ended) return;
+      const isFirst = !this.accepted;
       this.accepted = true;
-      onResponse(response);
+      onResponse(response, isFirst);
     });
     const first = ConsumeStreamStart.create({ ...start, batchCodecs: BATCH_CODECS });
     this.call.write({ start: first, updates: [], commitNow: false });
@@ -53,6 +54,8 @@ export class ConsumeStream {
   /** Sends an update once the event loop gets its turn. */
   send(update: PartitionUpdate, commitNow: boolean): void {
     if (!this.isWritable) return;
+    // A verdict must take the earlier successes of other partitions into account.
+    this.collect();
     this.updates.push(update);
     this.commitNow ||= commitNow;
     this.soon ??= setImmediate(() => this.flush());
@@ -70,25 +73,27 @@ export class ConsumeStream {
     if (!this.isWritable) return;
     this.flush();
     this.call.end();
-    const message = `the broker did not confirm the last commit within ${CLOSE_MS / 1000} seconds`;
-    const expire = (): void => this.end(new TidemillError("DEADLINE_EXCEEDED", message, { retryable: true }));
-    this.closeTimer = setTimeout(expire, CLOSE_MS);
+    this.isClosed = true;
   }
 
   /** Ends the stream without sending anything more. */
-  cancel(): void {
-    this.end(new TidemillError("CANCELLED", "the stream was cancelled"));
+  cancel(reason = new TidemillError("CANCELLED", "the stream was cancelled")): void {
+    this.end(reason);
   }
 
   private get isWritable(): boolean {
-    return !this.ended && !this.closeTimer;
+    return !this.ended && !this.isClosed;
+  }
+
+  private collect(): void {
+    for (const progress of this.changed) if (progress.isChanged) this.updates.push(progress.takeUpdate());
+    this.changed.clear();
   }
 
   private flush(): void {
     this.clearTimers();
+    this.collect();
     const { updates } = this;
-    for (const progress of this.changed) if (progress.isChanged) updates.push(progress.takeUpdate());
-    this.changed.clear();
     while (updates.length > 0) {
       const next = updates.splice(0, MAX_UPDATES);
       this.call.write({ updates: next, commitNow: this.commitNow && updates.length === 0 });
@@ -106,7 +111,6 @@ export class ConsumeStream {
     if (this.ended) return;
     [this.ended, this.error] = [true, error];
     this.clearTimers();
-    clearTimeout(this.closeTimer);
     this.forgetClose?.();
     this.call.cancel();
     this.onEnd();
@@ -119,9 +123,12 @@ export class Progress {
   private failures = 0;
   private error = "";
   private failing = false;
+  private hasSucceeded = false;
+  private failedRecord: FailedRecord | undefined;
 
+  /** @param stream - While it has ended, the reports wait for the one that replaces it. */
   constructor(
-    private readonly stream: ConsumeStream,
+    public stream: ConsumeStream,
     private readonly assignment: PartitionAssignment,
     private readonly backlog: Backlog,
   ) {}
@@ -139,17 +146,40 @@ export class Progress {
     this.sendLater();
   }
 
+  /** Reports that a call has returned or has rejected its record. */
+  succeeded(): void {
+    this.hasSucceeded = true;
+    this.sendLater();
+  }
+
+  /** Reports that a call for one record has failed in another way. */
+  failedAt(offset: bigint): void {
+    this.failedRecord = { offset, calls: this.failedCalls(offset) + 1, exhausted: false };
+    this.sendLater();
+  }
+
+  /** Asks for a verdict on a record. */
+  exhausted(offset: bigint): void {
+    this.failedRecord = { offset, calls: this.failedCalls(offset), exhausted: true };
+    this.send();
+  }
+
   send(action?: PartitionAction, commitNow = false): void {
-    this.stream.send(this.takeUpdate(action), commitNow);
+    if (!this.stream.ended) this.stream.send(this.takeUpdate(action), commitNow);
   }
 
   takeUpdate(action = PartitionAction.PARTITION_ACTION_UNSPECIFIED): PartitionUpdate {
-    const { failures, error, failing, assignment } = this;
+    const { failures, error, failing, assignment, hasSucceeded: succeeded, failedRecord: failed } = this;
     const { offset } = this.backlog;
     [this.isChanged, this.failures, this.error, this.failing] = [false, 0, "", false];
+    [this.hasSucceeded, this.failedRecord] = [false, undefined];
     // The broker refuses an offset that no delivery has reached.
     const processed = offset > assignment.offset ? offset : undefined;
-    return { assignment: assignment.id, processed, failures, error, failing, action };
+    return { assignment: assignment.id, processed, failures, error, failing, action, succeeded, failed };
+  }
+
+  private failedCalls(offset: bigint): number {
+    return this.failedRecord?.offset === offset ? this.failedRecord.calls : 0;
   }
 
   private sendLater(): void {

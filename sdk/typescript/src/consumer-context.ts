@@ -7,18 +7,14 @@ import type { ConsumeRequest } from "./gen/tidemill/v1/messages.js";
 import { Notices } from "./notices.js";
 import type { Pauses } from "./pauses.js";
 import type { Place } from "./records.js";
-import { Reopener } from "./reopener.js";
-import { Scheduler } from "./scheduler.js";
 import { Pacer } from "./waiting.js";
 
-/** What all streams of one consumer share. A handler can outlive its stream, so the handlers are counted here. */
+/** A consumer's settings and callbacks, and whether it stops. */
 export class ConsumerContext {
   readonly request: ConsumeRequest;
   readonly settings: ConsumerSettings;
   readonly policy: FailurePolicy;
   readonly notices: Notices;
-  readonly scheduler: Scheduler;
-  readonly streams: Reopener;
   readonly pacer = new Pacer();
   /** What the consumer rejects with. A handler can throw anything, even `undefined`. */
   failure: { error: unknown } | undefined;
@@ -30,7 +26,7 @@ export class ConsumerContext {
     readonly connection: Connection,
     readonly pauses: Pauses,
     topics: Topics,
-    options: ConsumeOptions,
+    readonly options: ConsumeOptions,
     readonly handler: Handler,
   ) {
     this.request = toConsumeRequest(topics, options);
@@ -39,8 +35,6 @@ export class ConsumerContext {
     for (const topic of this.request.topics) this.policy.checkTopic(topic);
     this.policy.checkPattern(this.request.pattern);
     this.notices = new Notices(connection, options);
-    this.scheduler = new Scheduler(this.settings.concurrency);
-    this.streams = new Reopener(connection, options, this.stopping);
   }
 
   stop(): void {

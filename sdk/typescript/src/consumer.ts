@@ -1,35 +1,28 @@
 import type { ConsumerContext } from "./consumer-context.js";
-import { isUnimplemented, TidemillError } from "./errors.js";
+import { TidemillError } from "./errors.js";
 import { MessagesService } from "./gen/tidemill/v1/messages.js";
 import { Member } from "./member.js";
-import { TokenMember } from "./token-member.js";
+import { Reopener } from "./reopener.js";
 import { isAborted, onAbort } from "./waiting.js";
 
 /** Handles and commits records, on one stream after another, until `stop` is aborted. */
 export async function consume(context: ConsumerContext, stop: AbortSignal): Promise<void> {
-  const { streams, stopping, scheduler } = context;
+  const member = new Member(context);
   const forget = onAbort(stop, () => context.stop());
   try {
     await checkDeadLetterTopic(context);
-    while (!stopping.aborted) {
-      let error = await new Member(context).run();
-      if (isUnimplemented(error)) {
-        await scheduler.idle();
-        error = isAborted(stopping) ? undefined : await new TokenMember(context).run();
-      }
-      if (error && !streams.canRetry(error)) throw error;
-      await streams.pause(error);
-    }
+    await member.run();
   } catch (error) {
     context.fail(error);
   }
   forget();
-  await scheduler.idle();
+  await member.scheduler.idle();
   if (context.failure) throw context.failure.error;
 }
 
 /** Fails at the start if the topic is missing or may not be written, instead of at the first bad record. */
-async function checkDeadLetterTopic({ connection, settings, streams, stopping }: ConsumerContext): Promise<void> {
+async function checkDeadLetterTopic({ connection, settings, options, stopping }: ConsumerContext): Promise<void> {
+  const streams = new Reopener(connection, options, stopping);
   const topic = settings.deadLetterTopic;
   while (topic !== undefined && !stopping.aborted) {
     try {

@@ -61,7 +61,7 @@ const PLAIN_STATUSES: Partial<Record<status, string>> = {
   [status.UNAUTHENTICATED]: "UNAUTHENTICATED",
 };
 
-const OLD_BROKER = "the broker does not know this method; this library needs brokers of version 0.4.0 or later";
+const OLD_BROKER = "upgrade the brokers to version 0.5.0 or later first";
 
 function fromStatus(cause: ServiceError): TidemillError {
   const { info, retry } = readDetails(cause);
@@ -74,7 +74,10 @@ function fromStatus(cause: ServiceError): TidemillError {
   let code = PLAIN_STATUSES[cause.code];
   if (cause.details.startsWith("Request message serialization failure")) code = "INVALID_ARGUMENT";
   if (cause.code === status.RESOURCE_EXHAUSTED && cause.details.includes("larger than")) code = "MESSAGE_TOO_LARGE";
-  if (code === "UNSUPPORTED" && !cause.details) return new TidemillError(code, OLD_BROKER, { cause });
+  if (code === "UNSUPPORTED")
+    return new TidemillError(code, `${cause.details || "the broker does not know this method"}; ${OLD_BROKER}`, {
+      cause,
+    });
   if (code) return new TidemillError(code, cause.details, { cause });
   code = cause.code === status.DEADLINE_EXCEEDED ? "DEADLINE_EXCEEDED" : "NOT_READY";
   return new TidemillError(code, cause.details, { retryable: true, transport: true, cause });
@@ -99,11 +102,6 @@ function readDetails(error: ServiceError): { info?: ErrorInfo; retry?: RetryInfo
 export function withFields(error: TidemillError, fields: ErrorFields): TidemillError {
   const { code, message, subcode, retryable, retryAfterMs, transport, cause } = error;
   return new TidemillError(code, message, { subcode, retryable, retryAfterMs, transport, cause, ...fields });
-}
-
-/** Whether the broker does not have the method that was called. Such a call has had no effect. */
-export function isUnimplemented(error: unknown): boolean {
-  return error instanceof TidemillError && (error.cause as ServiceError | undefined)?.code === status.UNIMPLEMENTED;
 }
 
 /** Returns the failure of a stream that has ended with OK although it should go on. */

@@ -1,18 +1,23 @@
 import type { Connection } from "./connection.js";
 import type { ConsumerSettings, GroupOptions } from "./consume-options.js";
-import { describe, invalid, isUnimplemented, TidemillError } from "./errors.js";
-import { MessagesService, PublishRequest, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
+import { describe, invalid, TidemillError } from "./errors.js";
+import { MessagesService, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
 import type { PublishDeadLetterRequest } from "./gen/tidemill/v1/messages.js";
 import { Reject } from "./lease.js";
 import { describePlace, type ConsumedRecord } from "./records.js";
 import { errorText } from "./text.js";
 import { Backoff } from "./waiting.js";
 
+/** Without `maxAttempts`, the broker decides about a record from this attempt on. */
+const DEFAULT_ATTEMPTS = 5;
+
 /** What is remembered about a record whose handler has failed. It does not hold the record. */
 export class Retry {
   attempts = 0;
   /** Set once the record is to become a dead letter. The handler is then not called again. */
   deadLetter: PublishDeadLetterRequest | undefined;
+  /** The dead letter that the record becomes if the broker finds that there is no outage. */
+  exhausted: PublishDeadLetterRequest | undefined;
   readonly backoff = new Backoff();
 
   constructor(readonly position: PartitionOffset) {}
@@ -46,6 +51,11 @@ export class FailurePolicy {
     if (whole.test(topic)) this.checkTopic(topic);
   }
 
+  /** Without a dead-letter topic, a rejection is an ordinary failure. */
+  isRejection(error: unknown): boolean {
+    return this.settings.deadLetterTopic !== undefined && error instanceof Reject;
+  }
+
   /** Notes the failure for a list whose records are then passed singly. */
   listFailed(error: unknown, first: PartitionOffset, count: number): void {
     this.connection.counters.handlerFailures++;
@@ -59,25 +69,21 @@ export class FailurePolicy {
    */
   async recordFailed(error: unknown, record: ConsumedRecord, retry: Retry): Promise<boolean> {
     const { onError, group } = this.options;
-    const { deadLetterTopic, maxAttempts = Infinity, atMostOnce } = this.settings;
+    const { deadLetterTopic, maxAttempts, atMostOnce } = this.settings;
     this.connection.counters.handlerFailures++;
     const attempts = ++retry.attempts;
     const action = await onError?.(error, record, attempts);
     if (action === "skip") return true;
     if (action === "stop") throw error;
-    const rejected = error instanceof Reject;
-    if (deadLetterTopic && (rejected || attempts >= maxAttempts)) {
-      retry.deadLetter = {
-        group,
-        record: retry.position,
-        deadLetterTopic,
-        attempts,
-        rejected,
-        error: errorText(error),
-      };
-    } else if (!onError) {
+    const rejected = this.isRejection(error);
+    if (deadLetterTopic && (rejected || attempts >= (maxAttempts ?? DEFAULT_ATTEMPTS))) {
+      const request = { group, record: retry.position, deadLetterTopic, attempts, rejected, error: errorText(error) };
+      if (rejected || maxAttempts !== undefined) retry.deadLetter = request;
+      else retry.exhausted = request;
+    }
+    if (!onError && !retry.deadLetter) {
       const failure = `the handler failed at ${describePosition(retry.position)}: ${describe(error)}`;
-      this.connection.warn(atMostOnce ? failure : `retrying: ${failure}`);
+      this.connection.warn(atMostOnce || retry.exhausted ? failure : `retrying: ${failure}`);
     }
     return false;
   }
@@ -86,18 +92,12 @@ export class FailurePolicy {
   async writeDeadLetter(
     request: PublishDeadLetterRequest,
     position: PartitionOffset,
-    record: ConsumedRecord,
   ): Promise<TidemillError | undefined> {
     const { connection } = this;
     const [source, topic] = [`the record at ${describePosition(position)}`, request.deadLetterTopic];
-    let gone = false;
+    let gone: boolean;
     try {
-      try {
-        ({ gone } = await connection.call(MessagesService.publishDeadLetter, request));
-      } catch (error) {
-        if (!isUnimplemented(error)) throw error;
-        await connection.call(MessagesService.publish, toCopy(request, position, record));
-      }
+      ({ gone } = await connection.call(MessagesService.publishDeadLetter, request));
     } catch (error) {
       connection.warn(`retrying: cannot write ${source} to the dead-letter topic ${topic}: ${describe(error)}`);
       return TidemillError.from(error);
@@ -114,24 +114,4 @@ export class FailurePolicy {
 
 function describePosition(position: PartitionOffset): string {
   return `${describePlace(position)}, offset ${position.offset}`;
-}
-
-/** Builds the dead letter for a broker before 0.5.0, which cannot copy the record itself. */
-function toCopy(request: PublishDeadLetterRequest, position: PartitionOffset, record: ConsumedRecord): PublishRequest {
-  const origin = Object.entries({
-    "origin-queue": request.group,
-    "origin-topic": position.topic,
-    "origin-partition": position.partition,
-    "origin-offset": position.offset,
-    deliveries: request.attempts,
-    "dead-letter-reason": request.rejected ? "rejected" : "max-deliveries",
-    "last-error": request.error,
-  });
-  const headers = [
-    ...record.headers.filter(({ key }) => !key.startsWith("tidemill-")),
-    ...origin.map(([name, value]) => ({ key: `tidemill-${name}`, value: Buffer.from(String(value)) })),
-  ];
-  const { key, value, timestampMs } = record;
-  const copy = { key, value, headers, timestampMs: timestampMs > 0n ? timestampMs : 0n };
-  return PublishRequest.create({ topic: request.deadLetterTopic, records: [copy] });
 }

@@ -4,10 +4,10 @@ import { streamEnded, type TidemillError } from "./errors.js";
 import { Retry, type FailurePolicy } from "./failures.js";
 import type { ConsumeRequest, ConsumeResponse } from "./gen/tidemill/v1/messages.js";
 import type { Notices } from "./notices.js";
-import { positionOf, type ConsumedRecord, type Place } from "./records.js";
-import { Condition, onAbort, type Backoff } from "./waiting.js";
+import { positionOf, type ConsumedRecord } from "./records.js";
+import { Condition, onAbort } from "./waiting.js";
 
-/** One Consume stream, which is read while the handler runs. With a group, the broker's window bounds what it holds. */
+/** One Consume stream of the exactly-once helper. It is read while the handler runs, and the broker's window bounds it. */
 export class Feed {
   /** Why the stream broke, if it did. */
   error: TidemillError | undefined;
@@ -38,8 +38,6 @@ export class Feed {
         this.responses.pop();
       }
       this.responses.push(response);
-      // Without a group there is no window, so only flow control holds the broker back.
-      if (!request.group) this.stream.pause();
       this.changed.notify();
     });
     this.subscriptions = [onAbort(stop, () => this.end()), onAbort(connection.abandoned, () => this.stream.cancel())];
@@ -66,50 +64,31 @@ export class Feed {
   async next(): Promise<ConsumeResponse | undefined> {
     await this.changed.until(() => this.ended.aborted || this.responses.length > 0);
     this.current = this.ended.aborted ? undefined : this.responses.shift();
-    if (this.responses.length === 0) this.stream.resume();
     if (this.current) await this.report(this.current);
     return this.current;
   }
 
-  /** Calls the handler until it succeeds, or the record is skipped or a dead letter. Returns false if the feed ends first. */
+  /** Calls the handler until it succeeds, or the record is skipped. Returns false if the feed ends first. */
   async handle(
     record: ConsumedRecord,
     handler: (record: ConsumedRecord) => unknown,
     policy: FailurePolicy,
-    beforeRetry: (backoff: Backoff, place: Place) => Promise<void> = (backoff) => this.backOff(backoff),
   ): Promise<boolean> {
     const position = positionOf(record);
     for (let retry: Retry | undefined; !this.ended.aborted;) {
-      if (!retry?.deadLetter) {
-        try {
-          await handler(record);
-          this.connection.counters.handled++;
-          return true;
-        } catch (error) {
-          if (this.connection.abandoned.aborted) return false;
-          if (await policy.recordFailed(error, record, (retry ??= new Retry(position)))) return true;
-        }
+      try {
+        await handler(record);
+        this.connection.counters.handled++;
+        return true;
+      } catch (error) {
+        if (this.connection.abandoned.aborted) return false;
+        if (await policy.recordFailed(error, record, (retry ??= new Retry(position)))) return true;
       }
-      if (retry.deadLetter && !(await policy.writeDeadLetter(retry.deadLetter, position, record))) return true;
-      await beforeRetry(retry.backoff, position);
+      await retry.backoff.wait(0, this.ended);
+      // A record that keeps failing must not hold up the group's rebalance.
+      if (this.hasRevocation()) this.end();
     }
     return false;
-  }
-
-  async backOff(backoff: Backoff): Promise<void> {
-    await backoff.wait(0, this.ended);
-    // A record that keeps failing must not hold up the group's rebalance.
-    if (this.hasRevocation()) this.end();
-  }
-
-  /** Waits while the condition holds, which is checked at each {@link wake}. A revocation ends the feed instead. */
-  async waitWhile(holds: () => boolean): Promise<void> {
-    await this.changed.until(() => !holds() || this.ended.aborted || this.hasRevocation());
-    if (holds()) this.end();
-  }
-
-  wake(): void {
-    this.changed.notify();
   }
 
   private hasRevocation(): boolean {

@@ -8,7 +8,7 @@ export { Client, connect } from "./client.js";
 export type { CloseOptions, PublishOptions, QueueOptions, SendOptions, TopicOptions } from "./client.js";
 export type { StubClass } from "./connection.js";
 export type { BatchHandler, ConsumeOptions, ErrorAction, GroupOptions } from "./consume-options.js";
-export type { RecordHandler, Topics } from "./consume-options.js";
+export type { CancellableHandler, RecordHandler, Topics } from "./consume-options.js";
 export type { Counters } from "./counters.js";
 export { TidemillError } from "./errors.js";
 export type { ErrorFields, Outcome } from "./errors.js";

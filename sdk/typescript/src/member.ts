@@ -1,18 +1,43 @@
-import { Assignment } from "./assignment.js";
+import { Assignment, type Membership } from "./assignment.js";
+import { Confirmation } from "./confirmation.js";
 import { ConsumeStream } from "./consume-stream.js";
 import type { ConsumerContext } from "./consumer-context.js";
-import { streamEnded, type TidemillError } from "./errors.js";
+import { streamEnded, TidemillError } from "./errors.js";
 import type { ConsumeStreamResponse, PartitionAssignment } from "./gen/tidemill/v1/messages.js";
-import { isRenewal } from "./reopener.js";
-import type { Task } from "./scheduler.js";
-import { Condition, onAbort } from "./waiting.js";
+import { isRenewal, Reopener } from "./reopener.js";
+import { Scheduler, type Task } from "./scheduler.js";
+import { Condition, isAborted, onAbort } from "./waiting.js";
 
-/** A consumer's membership in its group, for the life of one ConsumeStream. */
-export class Member {
-  private readonly stream: ConsumeStream;
+/** How long a stop tries to commit after its last handler has returned. */
+const LEAVE_MS = 15_000;
+/** The member's session is short, so for this long after a break its backoffs are too. */
+const HURRY_MS = 10_000;
+const HURRIED_BACKOFF_MS = 500;
+/** The most assignments that a stream can resume. */
+const MAX_RESUMED = 10_000;
+
+/** A consumer's membership in its group. It outlives a ConsumeStream by the rules of sdk/contract/consuming.md. */
+export class Member implements Membership {
+  readonly confirmation = new Confirmation(() => this.wake());
+  readonly scheduler: Scheduler;
+  /** Whether the last stream that has responded is resumable. */
+  resumable = false;
+  private stream: ConsumeStream | undefined;
+  private streamNumber = 0n;
+  private token: Buffer = Buffer.alloc(0);
+  /** Whether the current stream has been confirmed. */
+  private confirmed = false;
+  private hurryUntil = 0;
+  /** Those that are neither lost nor known to be released. */
   private readonly assignments = new Map<bigint, Assignment>();
+  /** Those in a turn, including lost ones. */
+  private readonly running = new Set<Assignment>();
   private readonly changed = new Condition();
-  /** Whether a partition was released with progress that the broker had not confirmed. */
+  /** Aborted when the consumer stops and needs no further stream. */
+  private readonly finished = new AbortController();
+  private readonly streams: Reopener;
+  private leaveTimer: NodeJS.Timeout | undefined;
+  /** Whether a stream that is not resumable has released a partition with progress that was not yet committed. */
   private releasedUncommitted = false;
   /** Callbacks take a handler's place, so that they overlap with handlers only if those may overlap too. */
   private readonly reporting: Task = {
@@ -24,43 +49,83 @@ export class Member {
   };
 
   constructor(private readonly context: ConsumerContext) {
-    this.stream = new ConsumeStream(
-      context.connection,
-      { consume: context.request },
-      (response) => this.accept(response),
-      () => this.onEnd(),
-    );
+    this.scheduler = new Scheduler(context.settings.concurrency, () => this.confirmation.isValid());
+    this.streams = new Reopener(context.connection, context.options, this.finished.signal);
   }
 
-  /** Returns why the stream broke, or undefined after a stop. It throws if a stop could not commit. */
-  async run(): Promise<TidemillError | undefined> {
-    const { stream, changed } = this;
-    const { stopping, pauses } = this.context;
+  /** Consumes until the context stops. It throws if a retry cannot help, or if the stop could not commit. */
+  async run(): Promise<void> {
+    const { stopping, pauses, connection } = this.context;
     const subscriptions = [
-      onAbort(stopping, () => changed.notify()),
+      onAbort(stopping, () => this.onStop()),
+      onAbort(connection.abandoned, () => this.finished.abort()),
       pauses.watch(() => this.assignments.forEach((assignment) => assignment.checkPause())),
     ];
     try {
-      await changed.until(() => stream.ended || stopping.aborted);
-      if (!stopping.aborted) return stream.error ?? streamEnded();
-      await this.leave();
-      return undefined;
+      const error = await this.useStreams();
+      // Handlers that are still running can make more progress.
+      this.endAll();
+      await this.scheduler.idle();
+      if (error && !connection.abandoned.aborted) this.reportStop(error);
     } finally {
       for (const forget of subscriptions) forget();
-      stream.cancel();
+      this.stream?.cancel();
+      this.endAll();
+      clearTimeout(this.leaveTimer);
+      this.leaveTimer = undefined;
     }
   }
 
-  private async leave(): Promise<void> {
-    const { stream } = this;
-    const { scheduler, connection } = this.context;
-    // Without a response there is nothing to commit, and the broker may be unreachable.
-    if (!stream.accepted) return;
-    await scheduler.idle();
-    stream.close();
-    await this.changed.until(() => stream.ended);
-    const { error } = stream;
-    if (!error || connection.abandoned.aborted) return;
+  onTurnStart(assignment: Assignment): void {
+    this.running.add(assignment);
+  }
+
+  onTurnEnd(assignment: Assignment): void {
+    this.running.delete(assignment);
+    this.leaveTimer?.refresh();
+    this.checkStop();
+  }
+
+  onRelease(assignment: Assignment): void {
+    if (this.resumable) return;
+    this.releasedUncommitted ||= !assignment.isCommitted;
+    this.assignments.delete(assignment.id);
+  }
+
+  /** Opens one stream after another. Returns the error that has kept a stop from ending its stream in order, if any. */
+  private async useStreams(): Promise<TidemillError | undefined> {
+    const { stopping } = this.context;
+    const { changed, streams } = this;
+    const { signal: finished } = this.finished;
+    let stopError: TidemillError | undefined;
+    while (!finished.aborted) {
+      const stream = this.open();
+      const mayClose = (): boolean =>
+        stream.accepted ? stopping.aborted && this.running.size === 0 : finished.aborted;
+      await changed.until(() => stream.ended || mayClose());
+      // Without a response there is nothing to commit, and the broker may be unreachable.
+      if (!stream.ended && !stream.accepted) return undefined;
+      stream.close();
+      await changed.until(() => stream.ended);
+      if (stream.isClosed && !stream.error) return undefined;
+      const error = stream.error ?? streamEnded();
+      if (stopping.aborted && (stream.accepted || this.assignments.size > 0)) stopError = error;
+      if (!streams.canRetry(error)) {
+        if (stopping.aborted) break;
+        throw error;
+      }
+      if (isAborted(finished)) break;
+      if (this.token.length === 0) this.assignments.clear();
+      if (this.confirmed) this.hurryUntil = performance.now() + HURRY_MS;
+      const hurriedMs = this.confirmed ? 0 : HURRIED_BACKOFF_MS;
+      await streams.pause(error, performance.now() < this.hurryUntil ? hurriedMs : Infinity);
+      if (this.assignments.size > 0) stopError = error;
+    }
+    return stopError;
+  }
+
+  private reportStop(error: TidemillError): void {
+    const { connection } = this.context;
     const uncommitted = [...this.assignments.values()].some((assignment) => !assignment.isCommitted);
     // The broker renews a stream only after it has committed the released partitions.
     if (uncommitted || (this.releasedUncommitted && !isRenewal(error))) {
@@ -71,25 +136,86 @@ export class Member {
     if (!isRenewal(error)) connection.warn(`cannot leave the group, but all progress is committed: ${error.message}`);
   }
 
-  private accept({ assigned, deliveries, committed, revoked, lost, failures }: ConsumeStreamResponse): void {
-    const { assignments, context } = this;
-    for (const assignment of assigned) this.assign(assignment);
-    for (const delivery of deliveries) assignments.get(delivery.assignment)?.deliver(delivery);
-    if (deliveries.length > 0) context.streams.backoff.reset();
-    for (const { assignment, offset } of committed) assignments.get(assignment)?.confirm(offset);
-    for (const id of revoked) assignments.get(id)?.revoke();
-    for (const id of lost) {
-      const assignment = assignments.get(id);
-      if (!assignment) continue;
-      assignments.delete(id);
-      assignment.end();
-      context.connection.warn(`lost ${assignment.key}, so its uncommitted records will be delivered again`);
-    }
-    context.notices.addFailures(failures);
-    if (context.notices.hasFailures) context.scheduler.add(this.reporting);
+  private onStop(): void {
+    this.leaveTimer = setTimeout(() => {
+      // The end of that handler's turn starts this timer again.
+      if ([...this.running].some((assignment) => !assignment.awaitsCommit)) return;
+      const message = `the broker did not confirm the last commit within ${LEAVE_MS / 1000} seconds`;
+      this.stream?.cancel(new TidemillError("DEADLINE_EXCEEDED", message, { retryable: true }));
+      this.finished.abort();
+    }, LEAVE_MS).unref();
+    this.wake();
+    this.checkStop();
   }
 
-  private assign(assigned: PartitionAssignment): void {
+  private checkStop(): void {
+    if (!this.context.stopping.aborted) return;
+    if (!this.mustResume()) this.finished.abort();
+    this.changed.notify();
+  }
+
+  private mustResume(): boolean {
+    if (this.token.length === 0) return false;
+    for (const each of this.assignments.values()) if (this.running.has(each) || !each.isCommitted) return true;
+    return false;
+  }
+
+  private wake(): void {
+    for (const assignment of this.running) assignment.wake();
+    this.scheduler.dispatchSoon();
+  }
+
+  private open(): ConsumeStream {
+    const { connection, request, settings } = this.context;
+    for (const id of [...this.assignments.keys()].slice(MAX_RESUMED)) this.lose(id);
+    const assignments = [...this.assignments.values()].map((assignment) => assignment.toResumed());
+    const resumption = { token: this.token, stream: ++this.streamNumber, assignments };
+    this.confirmed = this.releasedUncommitted = false;
+    this.confirmation.reset();
+    const stream: ConsumeStream = new ConsumeStream(
+      connection,
+      { consume: request, resumption, deadLetterTopic: settings.deadLetterTopic },
+      (response, isFirst) => this.accept(stream, response, isFirst),
+      () => this.onEnd(),
+    );
+    return (this.stream = stream);
+  }
+
+  private accept(stream: ConsumeStream, response: ConsumeStreamResponse, isFirst: boolean): void {
+    const { assignments, context } = this;
+    const { deliveries, resumeToken, released = [], verdicts = [] } = response;
+    if (isFirst) this.begin(stream, Boolean(response.resumable));
+    for (const assignment of response.assigned) this.assign(stream, assignment);
+    for (const delivery of deliveries) assignments.get(delivery.assignment)?.deliver(delivery);
+    for (const { assignment, offset } of response.committed) assignments.get(assignment)?.confirm(offset);
+    for (const id of response.revoked) assignments.get(id)?.revoke();
+    for (const id of response.lost) this.lose(id);
+    context.notices.addFailures(response.failures);
+    if (context.notices.hasFailures) this.scheduler.add(this.reporting);
+    if (resumeToken?.length) this.token = Buffer.from(resumeToken);
+    if (response.confirmed) {
+      this.confirmed = true;
+      this.confirmation.confirm();
+    }
+    for (const id of released) assignments.delete(id);
+    for (const verdict of verdicts) assignments.get(verdict.assignment)?.applyVerdict(verdict);
+    if (response.confirmed || deliveries.length > 0) this.streams.backoff.reset();
+    this.checkStop();
+  }
+
+  private begin(stream: ConsumeStream, resumable: boolean): void {
+    this.resumable = resumable;
+    if (resumable) {
+      for (const assignment of this.assignments.values()) assignment.resume(stream);
+      return;
+    }
+    this.token = Buffer.alloc(0);
+    this.endAll();
+    this.assignments.clear();
+    this.confirmation.waive();
+  }
+
+  private assign(stream: ConsumeStream, assigned: PartitionAssignment): void {
     const { context } = this;
     try {
       // A pattern that could not be checked at the start can match the dead-letter topic.
@@ -98,17 +224,28 @@ export class Member {
       if (!context.failure) context.fail(error);
     }
     if (assigned.recreated) context.notices.recreated(assigned.topic);
-    const assignment: Assignment = new Assignment(context, this.stream, assigned, () => {
-      this.releasedUncommitted ||= !assignment.isCommitted;
-      this.assignments.delete(assigned.id);
-    });
+    const assignment = new Assignment(context, this, stream, assigned);
     this.assignments.set(assigned.id, assignment);
     assignment.checkPause();
   }
 
-  private onEnd(): void {
+  private lose(id: bigint): void {
+    const assignment = this.assignments.get(id);
+    if (!assignment) return;
+    this.assignments.delete(id);
+    assignment.end();
+    this.context.connection.warn(`lost ${assignment.key}, so its uncommitted records will be delivered again`);
+  }
+
+  private endAll(): void {
     for (const assignment of this.assignments.values()) assignment.end();
-    this.context.scheduler.remove(this.reporting);
+  }
+
+  private onEnd(): void {
+    if (this.resumable) this.confirmation.reset();
+    if (this.token.length === 0) this.endAll();
+    else for (const assignment of this.assignments.values()) assignment.suspend();
+    this.scheduler.remove(this.reporting);
     this.changed.notify();
   }
 }

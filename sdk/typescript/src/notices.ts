@@ -37,19 +37,13 @@ export class Notices {
   /** The newest failure of each partition that is not reported yet. */
   private readonly failures = new Map<string, ConsumeFailure>();
 
-  /** @param only - Other partitions are not reported. */
   constructor(
     private readonly connection: Connection,
     private readonly options: NoticeOptions,
-    private readonly only?: number,
   ) {}
 
   get hasFailures(): boolean {
     return this.failures.size > 0;
-  }
-
-  covers({ partition }: Place): boolean {
-    return partition === (this.only ?? partition);
   }
 
   recreated(topic: string): void {
@@ -57,14 +51,13 @@ export class Notices {
   }
 
   async gap(place: Place, { from, to, kind }: WireGap): Promise<void> {
-    if (!this.covers(place)) return;
     const [{ topic, partition }, reason] = [place, GAP_REASONS[kind] ?? "unknown"] as const;
     if (this.options.onGap) await this.options.onGap({ topic, partition, from, to, reason });
     else this.connection.warn(`${describePlace(place)} lacks offsets ${from} to ${to - 1n}: ${reason}`);
   }
 
   addFailures(failures: ConsumeFailure[]): void {
-    for (const failure of failures) if (this.covers(failure)) this.failures.set(describePlace(failure), failure);
+    for (const failure of failures) this.failures.set(describePlace(failure), failure);
   }
 
   async reportFailures(): Promise<void> {

@@ -9,9 +9,6 @@ import { nameOf, Room } from "./room.js";
 import { queueTarget, TopicTarget, type Published, type Sent } from "./targets.js";
 import { withOutcome, type Target } from "./write-request.js";
 
-/** A header counts for more than its bytes, so that a request of 4 MiB has fewer than the 500,000 that it may have. */
-const HEADER_BYTES = 48;
-
 /** The lanes of a client, and the memory that they share. */
 export class Producer {
   private readonly topics = new Map<string, Lane<EncodedRecord, Published, TopicTarget>>();
@@ -31,7 +28,7 @@ export class Producer {
       this.topics.get(name) ??
       this.open(this.topics, name, nameOf({ topic }), new TopicTarget(this.connection, topic, partition));
     const encoded = lane.target.encoder.encode(record);
-    return lane.add(encoded, encoded.end - encoded.start + HEADER_BYTES * record.headers.length, signal);
+    return lane.add(encoded, encoded.end - encoded.start, signal);
   }
 
   send(queue: string, message: OutgoingMessage, signal?: AbortSignal): Promise<Sent> {

@@ -2,12 +2,11 @@ import { Backlog } from "./backlog.js";
 import type { Connection } from "./connection.js";
 import { toStartAt } from "./consume-options.js";
 import { ConsumeStream, Progress } from "./consume-stream.js";
-import { integer, invalid, isUnimplemented, nonEmpty, streamEnded, TidemillError } from "./errors.js";
-import { Feed } from "./feed.js";
+import { integer, invalid, nonEmpty, streamEnded } from "./errors.js";
 import { ConsumeRequest } from "./gen/tidemill/v1/messages.js";
 import type { ConsumeStreamResponse, PartitionAssignment, PartitionOffset } from "./gen/tidemill/v1/messages.js";
 import { Notices, type NoticeOptions } from "./notices.js";
-import { describePlace, traced, type ConsumedRecord } from "./records.js";
+import { describePlace, type ConsumedRecord } from "./records.js";
 import { Reopener } from "./reopener.js";
 import { Condition, isAborted, onAbort, Pacer } from "./waiting.js";
 
@@ -19,7 +18,7 @@ export interface ReadOptions extends NoticeOptions {
   partition?: number;
   /** With `partition`: the first offset to read. It takes precedence over `start`. */
   offset?: bigint;
-  /** Finishes where the partitions ended at the start. It needs brokers of version 0.5.0 or later. Default: false. */
+  /** Finishes where the partitions ended at the start. Default: false. */
   untilEnd?: boolean;
   /** Ends the iteration. */
   signal?: AbortSignal;
@@ -84,7 +83,7 @@ class Reader {
       reportFailures: true,
       allowRenewal: true,
     });
-    this.notices = new Notices(connection, options, partition);
+    this.notices = new Notices(connection, options);
     this.streams = new Reopener(connection, {}, stop);
   }
 
@@ -118,8 +117,7 @@ class Reader {
           source.progress.send();
           if (backlog.hasEncoded) ready.add(source);
         }
-        let error = current.error ?? (this.options.untilEnd ? undefined : streamEnded());
-        if (isUnimplemented(error)) error = yield* this.readOldBroker();
+        const error = current.error ?? (this.options.untilEnd ? undefined : streamEnded());
         if (!error || isAborted(stop)) return;
         if (!error.retryable) throw error;
         await this.streams.pause(error);
@@ -134,7 +132,7 @@ class Reader {
     const { partition, untilEnd } = this.options;
     this.sources.clear();
     const start = {
-      consume: { ...this.request, offsets: this.positions(this.offsets).filter((each) => this.notices.covers(each)) },
+      consume: { ...this.request, offsets: this.positions(this.offsets) },
       partitions: partition === undefined ? [] : [partition],
       untilEnd: Boolean(untilEnd),
       ends: this.positions(this.ends),
@@ -178,31 +176,5 @@ class Reader {
     }
     this.notices.addFailures(failures);
     this.changed.notify();
-  }
-
-  /** Reads one Consume stream, and returns why it broke. */
-  private async *readOldBroker(): AsyncGenerator<ConsumedRecord, TidemillError | undefined> {
-    const { offsets, notices, stop } = this;
-    if (this.options.untilEnd)
-      throw new TidemillError("UNSUPPORTED", "untilEnd needs brokers of version 0.5.0 or later");
-    const feed = new Feed(this.connection, { ...this.request, offsets: this.positions(offsets) }, notices, stop);
-    // Consume does not report where it starts, and a later stream must not skip what arrives until then.
-    if (this.request.startAt?.latest) this.request.startAt = toStartAt(new Date());
-    const forget = onAbort(stop, () => feed.close());
-    try {
-      for (let response; (response = await feed.next());) {
-        this.streams.backoff.reset();
-        for (const { partition, gap } of response.gaps) if (gap) offsets.set(partition, gap.to);
-        for (const record of response.records) {
-          if (stop.aborted) return undefined;
-          offsets.set(record.partition, record.offset + 1n);
-          if (notices.covers(record)) yield traced(record);
-        }
-      }
-      return feed.error;
-    } finally {
-      forget();
-      feed.close();
-    }
   }
 }

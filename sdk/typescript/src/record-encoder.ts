@@ -5,8 +5,8 @@ const MAX_SLAB_BYTES = 64 << 10;
 /** A larger record gets its own buffer, so that little of a slab stays unused. */
 const MAX_SHARED_BYTES = 4 << 10;
 
-/** The Protobuf tags of the records in a `RecordList` and in a `PublishRequest`. */
-export const [LIST_TAG, PUBLISH_TAG] = [0x0a, 0x12];
+/** The Protobuf tag of the records in a `RecordList`. */
+const LIST_TAG = 0x0a;
 const [KEY_TAG, VALUE_TAG, HEADER_TAG, TIMESTAMP_TAG] = [0x0a, 0x12, 0x1a, 0x20];
 
 /** Where one encoded element of a `RecordList` is stored. */
@@ -57,12 +57,11 @@ export class RecordEncoder {
   }
 }
 
-/** Returns the records as a repeated field with this tag. */
-export function joinRecords(records: readonly EncodedRecord[], tag: number): Buffer {
+/** Returns the records as a `RecordList`. */
+export function joinRecords(records: readonly EncodedRecord[]): Buffer {
   const runs: EncodedRecord[] = [];
   let run: EncodedRecord | undefined;
   for (const record of records) {
-    record.slab[record.start] = tag;
     if (run?.slab === record.slab && run.end === record.start) run.end = record.end;
     else runs.push((run = { ...record }));
   }

@@ -8,6 +8,10 @@ import type * as queues from "./gen/tidemill/v1/queues.js";
 export const MAX_REQUEST_RECORDS = 10_000;
 /** What the client needs for each record that it holds, apart from the record's bytes. */
 export const RECORD_OVERHEAD_BYTES = 192;
+/** The most that the tags, lengths and numbers of a record or message take in a request. */
+export const WIRE_OVERHEAD_BYTES = 48;
+/** A request stays below nginx's default limit of 1 MiB. The rest is for its other fields. */
+const MAX_REQUEST_BYTES = (1 << 20) - 4096;
 
 /** Bytes, or text that is stored as UTF-8. The client copies bytes, so the caller can reuse its buffer. */
 export type Data = string | Uint8Array;
@@ -108,11 +112,6 @@ export function traceparentOf(headers: Header[]): string | undefined {
   return headers.find(isTraceparent)?.value?.toString();
 }
 
-export function copyRecord(record: ConsumedRecord): ConsumedRecord {
-  const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }));
-  return { ...record, key: copy(record.key), value: copy(record.value), headers };
-}
-
 export function positionOf({ topic, partition, offset }: messages.PartitionOffset): messages.PartitionOffset {
   return { topic, partition, offset };
 }
@@ -122,16 +121,30 @@ export function describePlace({ topic, partition }: Place): string {
 }
 
 /** Returns an upper bound of the encoded size of a record or message. */
-export function sizeOf(item: { key?: Buffer; value?: Buffer; body?: Buffer; headers: Header[] }): number {
-  let size = RECORD_OVERHEAD_BYTES + (item.key?.length ?? 0) + ((item.value ?? item.body)?.length ?? 0);
+export function sizeOf(item: {
+  key?: Buffer;
+  value?: Buffer;
+  body?: Buffer;
+  dedupId?: string;
+  headers: Header[];
+}): number {
+  let size = WIRE_OVERHEAD_BYTES + (item.key?.length ?? 0) + ((item.value ?? item.body)?.length ?? 0);
+  if (typeof item.dedupId === "string") size += Buffer.byteLength(item.dedupId);
   for (const { key, value } of item.headers) size += 48 + Buffer.byteLength(key) + (value?.length ?? 0);
   return size;
 }
 
 /** Removes and returns the first items that fit into one request, and at least one. */
-export function takeRequest<T>(items: T[], size: (item: T) => number, maxItems = MAX_REQUEST_RECORDS): T[] {
-  let bytes = 0;
-  const end = items.findIndex((item, index) => ((bytes += size(item)) > 4 << 20 && index > 0) || index === maxItems);
+export function takeRequest<T>(
+  items: T[],
+  size: (item: T) => number,
+  maxItems = MAX_REQUEST_RECORDS,
+  usedBytes = 0,
+): T[] {
+  let bytes = usedBytes;
+  const end = items.findIndex(
+    (item, index) => ((bytes += size(item)) > MAX_REQUEST_BYTES && index > 0) || index === maxItems,
+  );
   return items.splice(0, end < 0 ? items.length : end);
 }
 

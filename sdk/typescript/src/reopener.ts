@@ -1,6 +1,6 @@
 import type { Connection } from "./connection.js";
 import type { TidemillError } from "./errors.js";
-import { Backoff } from "./waiting.js";
+import { Backoff, sleep } from "./waiting.js";
 
 const CREATION_LOG_INTERVAL_MS = 10_000;
 
@@ -31,19 +31,19 @@ export class Reopener {
   }
 
   /** Waits until the stream that ended with this error may be opened again, or until the caller stops. */
-  async pause(error: TidemillError | undefined): Promise<void> {
-    await this.wait(error);
+  async pause(error: TidemillError | undefined, maximumMs = Infinity): Promise<void> {
+    await this.wait(error, maximumMs);
     if (error && !isRenewal(error) && !this.stop.aborted) this.connection.counters.reconnects++;
   }
 
   /** The same wait, for a call that is not a stream. */
-  async wait(error: TidemillError | undefined): Promise<void> {
+  async wait(error: TidemillError | undefined, maximumMs = Infinity): Promise<void> {
     if (this.stop.aborted || isRenewal(error)) return;
     if (error && !this.awaits(error)) this.connection.warn(`retrying: ${error.message}`);
     else if (error && performance.now() >= this.logAt) {
       this.connection.warn(`waiting for a topic or queue to be created: ${error.message}`);
       this.logAt = performance.now() + CREATION_LOG_INTERVAL_MS;
     }
-    await this.backoff.wait(error?.retryAfterMs ?? 0, this.stop);
+    await sleep(Math.min(this.backoff.next(error?.retryAfterMs ?? 0), maximumMs), this.stop);
   }
 }

@@ -16,7 +16,11 @@ export class Scheduler {
   private running = 0;
   private dispatching = false;
 
-  constructor(private freeHandlers: number) {}
+  /** @param mayStart - While it returns false, the tasks keep their places. Call `dispatchSoon` when that changes. */
+  constructor(
+    private freeHandlers: number,
+    private readonly mayStart: () => boolean = () => true,
+  ) {}
 
   /** A task that is already waiting keeps its place. No task starts before this returns. */
   add(task: Task): void {
@@ -34,12 +38,12 @@ export class Scheduler {
     return this.taskEnded.until(() => this.running === 0);
   }
 
-  private dispatchSoon(): void {
+  dispatchSoon(): void {
     if (this.dispatching || this.freeHandlers === 0 || this.ready.size === 0) return;
     this.dispatching = true;
     queueMicrotask(() => {
       for (const task of this.ready) {
-        if (this.freeHandlers === 0) break;
+        if (this.freeHandlers === 0 || !this.mayStart()) break;
         if (task.key === undefined || !this.busyKeys.has(task.key)) void this.run(task);
       }
       this.dispatching = false;

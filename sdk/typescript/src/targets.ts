@@ -1,14 +1,10 @@
 import type { Connection, Limits } from "./connection.js";
-import { isUnimplemented, TidemillError } from "./errors.js";
 import type { Publisher } from "./gen/tidemill/v1/common.js";
 import * as messages from "./gen/tidemill/v1/messages.js";
 import { QueuesService, type OutgoingMessage, type SendResult } from "./gen/tidemill/v1/queues.js";
-import { joinRecords, LIST_TAG, PUBLISH_TAG, RecordEncoder, type EncodedRecord } from "./record-encoder.js";
-import { MAX_REQUEST_RECORDS, RECORD_OVERHEAD_BYTES } from "./records.js";
+import { joinRecords, RecordEncoder, type EncodedRecord } from "./record-encoder.js";
+import { MAX_REQUEST_RECORDS, RECORD_OVERHEAD_BYTES, WIRE_OVERHEAD_BYTES } from "./records.js";
 import type { Target, Written } from "./write-request.js";
-
-/** How long a lane uses `Publish` after a broker has refused `PublishBatch`. */
-const FALLBACK_MS = 60_000;
 
 /** Where a record is stored. The offset is -1 if a retry found the record written and its offset is no longer known. */
 export type Published = Omit<messages.PublishResult, "error">;
@@ -22,33 +18,25 @@ export function queueTarget(connection: Connection, queue: string): Target<Outgo
     queue,
     maxRecords: MAX_REQUEST_RECORDS,
     maxInFlight: 1,
-    overheadBytes: 0,
+    overheadBytes: RECORD_OVERHEAD_BYTES - WIRE_OVERHEAD_BYTES,
     write: (items, publisher, _, limits) =>
       connection.call(QueuesService.send, { queue, messages: items, publisher }, limits),
   };
 }
 
-/** Writes to a topic or one of its partitions with `PublishBatch`, or with `Publish` on a broker before 0.5.0. */
+/** Writes to a topic or one of its partitions. */
 export class TopicTarget implements Target<EncodedRecord, Published> {
   readonly queue = "";
   readonly overheadBytes = RECORD_OVERHEAD_BYTES;
   readonly encoder = new RecordEncoder();
-  /** Set while the lane uses `Publish`. */
-  private fallbackUntil: number | undefined;
+  readonly maxRecords = 32_768;
+  readonly maxInFlight = 4;
 
   constructor(
     private readonly connection: Connection,
     readonly topic: string,
     private readonly partition: number | undefined,
   ) {}
-
-  get maxRecords(): number {
-    return this.fallbackUntil === undefined ? 32_768 : MAX_REQUEST_RECORDS;
-  }
-
-  get maxInFlight(): number {
-    return this.fallbackUntil === undefined ? 4 : 1;
-  }
 
   async write(
     items: EncodedRecord[],
@@ -58,25 +46,9 @@ export class TopicTarget implements Target<EncodedRecord, Published> {
   ): Promise<Written<Published>> {
     const { connection, topic, partition } = this;
     this.encoder.release();
-    if (performance.now() >= (this.fallbackUntil ?? 0)) {
-      this.fallbackUntil = undefined;
-      try {
-        const request = { topic, records: joinRecords(items, LIST_TAG), publisher, partition, afterPrevious };
-        const response = await connection.call(messages.MessagesService.publishBatch, request, limits);
-        return { results: resultsOf(response, items.length), publisher: response.publisher };
-      } catch (error) {
-        if (!isUnimplemented(error)) throw error;
-        this.fallbackUntil = performance.now() + FALLBACK_MS;
-      }
-    }
-    // `Publish` would not wait for the previous request, so the lane must repeat this one in its turn.
-    if (afterPrevious)
-      throw new TidemillError("NOT_READY", "the broker accepts only one request at a time", { retryable: true });
-    const { publish } = messages.MessagesService;
-    const requestSerialize = (request: messages.PublishRequest): Buffer =>
-      Buffer.concat([publish.requestSerialize(request), joinRecords(items, PUBLISH_TAG)]);
-    const request = messages.PublishRequest.create({ topic, publisher, partition });
-    return connection.call({ ...publish, requestSerialize }, request, limits);
+    const request = { topic, records: joinRecords(items), publisher, partition, afterPrevious };
+    const response = await connection.call(messages.MessagesService.publishBatch, request, limits);
+    return { results: resultsOf(response, items.length), publisher: response.publisher };
   }
 }
 

@@ -3,11 +3,11 @@ import { ignoreOptions, toConsumeRequest, type GroupOptions, type Topics } from 
 import { describe, invalid, TidemillError } from "./errors.js";
 import { FailurePolicy } from "./failures.js";
 import { Feed } from "./feed.js";
-import type { Record as WireRecord, Transaction } from "./gen/tidemill/v1/common.js";
+import { Transaction, type Record as WireRecord } from "./gen/tidemill/v1/common.js";
 import { MessagesService, type ConsumeResponse } from "./gen/tidemill/v1/messages.js";
 import { TransactionsService } from "./gen/tidemill/v1/transactions.js";
 import { Notices } from "./notices.js";
-import { sizeOf, takeRequest, toRecord, traced } from "./records.js";
+import { MAX_REQUEST_RECORDS, sizeOf, takeRequest, toRecord, traced } from "./records.js";
 import type { ConsumedRecord, Data, RecordFields } from "./records.js";
 import { Reopener } from "./reopener.js";
 
@@ -63,7 +63,7 @@ export class Transformer {
     ignoreOptions(
       connection,
       options,
-      ["concurrency", "batchSize", "batchWaitMs", "deadLetterTopic", "maxAttempts", "atMostOnce"],
+      ["concurrency", "batchSize", "batchWaitMs", "deadLetterTopic", "maxAttempts", "atMostOnce", "cancelOnLoss"],
       "transform does not support it",
     );
     const notices = new Notices(connection, options);
@@ -148,7 +148,9 @@ export class Transformer {
     const count = [...outputs.values()].reduce((sum, records) => sum + records.length, 0);
     for (const [topic, rest] of outputs) {
       while (rest.length > 0) {
-        const records = takeRequest(rest, sizeOf);
+        // The transaction grows with each partition that it writes to.
+        const usedBytes = this.transaction && Transaction.encode(this.transaction).finish().length;
+        const records = takeRequest(rest, sizeOf, MAX_REQUEST_RECORDS, usedBytes);
         const request = { topic, records, transaction: this.transaction, idempotencyKey: "", atomic: false };
         const response = await connection.call(MessagesService.publish, request);
         this.transaction = response.transaction;

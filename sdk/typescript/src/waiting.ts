@@ -72,14 +72,19 @@ export class Backoff {
   }
 
   /** Waits for the next pause, but at least `minimumMs`. It returns early if a signal is aborted. */
-  async wait(minimumMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    let subscriptions: (() => void)[] = [];
-    await new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, this.next(minimumMs));
-      subscriptions = signals.map((signal) => onAbort(signal, resolve));
-    });
-    clearTimeout(timer);
-    for (const forget of subscriptions) forget();
+  wait(minimumMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+    return sleep(this.next(minimumMs), ...signals);
   }
+}
+
+/** Waits for this long, or until a signal is aborted. */
+export async function sleep(durationMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  let subscriptions: (() => void)[] = [];
+  await new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, durationMs);
+    subscriptions = signals.map((signal) => onAbort(signal, resolve));
+  });
+  clearTimeout(timer);
+  for (const forget of subscriptions) forget();
 }

@@ -33,8 +33,10 @@ export function refusal(code: grpc.status, reason: string, subcode = "", seconds
 }
 
 /** Confirms all records of a request. */
-export const confirm: messages.MessagesServer["publish"] = ({ request }, respond) =>
-  respond(null, messages.PublishResponse.create({ results: request.records.map(() => ({})), publisher: {} }));
+export const confirm: messages.MessagesServer["publishBatch"] = ({ request }, respond) => {
+  const count = messages.RecordList.decode(request.records).records.length;
+  respond(null, messages.PublishBatchResponse.create({ runs: [{ count }], publisher: {} }));
+};
 
 /** Starts a server on loopback, and returns its port. Publishing and committing succeed unless `methods` says otherwise. */
 export async function serve(
@@ -46,7 +48,7 @@ export async function serve(
   const defaults: Partial<messages.MessagesServer> = {
     initPublisher: (_, respond) => respond(null, messages.InitPublisherResponse.create({ publisher: {} })),
     commit: (_, respond) => respond(null, messages.CommitResponse.create()),
-    publish: confirm,
+    publishBatch: confirm,
   };
   const all = { ...defaults, ...methods } as grpc.UntypedServiceImplementation;
   for (const service of [messages.MessagesService, QueuesService]) server.addService(service, all);

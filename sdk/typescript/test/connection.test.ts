@@ -94,7 +94,7 @@ test("a refused certificate is replaced on a new connection", LIMITED, async (t)
   const { port } = await serve(
     t,
     {
-      publish: (call, respond) =>
+      publishBatch: (call, respond) =>
         call.getAuthContext().sslPeerCertificate?.subject.CN === valid
           ? confirm(call, respond)
           : respond(UNAUTHENTICATED),

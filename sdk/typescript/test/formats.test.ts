@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BatchReader } from "#internal/batch-reader";
-import { joinRecords, LIST_TAG, RecordEncoder } from "#internal/record-encoder";
+import { joinRecords, RecordEncoder } from "#internal/record-encoder";
 import { checkRecord, toRecord } from "#internal/records";
 import type { ConsumedRecord, Data, RecordFields } from "tidemill";
 import { RecordList } from "tidemill/v1/messages";
@@ -68,6 +68,6 @@ test("records are encoded as the generated code encodes them", () => {
   for (const step of [1, 2]) {
     const chosen = (_: unknown, index: number): boolean => index % step === 0;
     const bytes = Buffer.from(RecordList.encode({ records: expected.filter(chosen) }).finish());
-    assert.deepEqual(joinRecords(encoded.filter(chosen), LIST_TAG), bytes);
+    assert.deepEqual(joinRecords(encoded.filter(chosen)), bytes);
   }
 });

@@ -3,12 +3,13 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { status } from "@grpc/grpc-js";
-import { ConsumeResponse, type PublishRequest } from "tidemill/v1/messages";
+import { ConsumeStreamResponse, RecordList, type ConsumeStreamRequest } from "tidemill/v1/messages";
 import { Queue, ReceiveResponse, type QueuesServer, type ReceiveStreamRequest } from "tidemill/v1/queues";
 import { confirm, latch, LIMITED, open, refusal, serve } from "./broker.js";
+import { assigned, delivery } from "./session.js";
 
 const RENEWED = refusal(status.UNAVAILABLE, "NOT_READY", "CONNECTION_RENEWED", 0n);
-const RESPONSE = ConsumeResponse.create({ records: [{ topic: "t" }], token: Buffer.from("token") });
+const RESPONSE = ConsumeStreamResponse.create({ assigned: assigned(0), deliveries: [delivery(0, 0, 1)] });
 const describeQueue: QueuesServer["describeQueue"] = (_, respond) => respond(null, Queue.create());
 const leased = (deliveries: number) => ReceiveResponse.create({ messages: [{ deliveries }], leaseMs: 3_600_000 });
 
@@ -20,9 +21,9 @@ test("close gives each record its outcome at the limit, and waits for no handler
     latch(),
   ];
   const { port } = await serve(t, {
-    publish: onSent,
+    publishBatch: onSent,
     send: (_, respond) => respond(refusal(status.UNAVAILABLE, "OVERLOADED", "QUEUE_FULL", 100n)),
-    consume: (stream) => stream.write(RESPONSE),
+    consumeStream: (stream) => stream.write(RESPONSE),
     describeQueue,
     receiveStream: (stream) => stream.write(leased(1)),
   });
@@ -47,20 +48,17 @@ test("close gives each record its outcome at the limit, and waits for no handler
   assert.equal(signals[0]?.aborted, true);
 });
 
-test("a renewed stream is opened again without a warning or a second commit", LIMITED, async (t) => {
+test("a renewed stream is opened again without a warning", LIMITED, async (t) => {
   const [[consuming, onConsume], [working, onWork]] = [latch(), latch()];
   const allowed: unknown[] = [];
-  let endStream: (() => void) | undefined;
-  let [commits, workStreams] = [0, 0];
+  let [consumeStreams, workStreams] = [0, 0];
   const { port } = await serve(t, {
-    consume(stream) {
-      allowed.push(stream.request.allowRenewal);
-      if (endStream) onConsume();
-      else stream.write(RESPONSE);
-      endStream = () => stream.emit("error", RENEWED);
-    },
-    // The stream ends before the commit has a response.
-    commit: () => (commits++, endStream?.()),
+    consumeStream: (stream) =>
+      stream.once("data", ({ start }: ConsumeStreamRequest) => {
+        allowed.push(start?.consume?.allowRenewal);
+        if (consumeStreams++ > 0) onConsume();
+        else stream.emit("error", RENEWED);
+      }),
     describeQueue,
     receiveStream: (stream) =>
       stream.once("data", (request: ReceiveStreamRequest) => {
@@ -75,7 +73,7 @@ test("a renewed stream is opened again without a warning or a second commit", LI
     client.work("q", {}, () => undefined),
     Promise.all([consuming, working]).then(() => client.close()),
   ]);
-  assert.deepEqual({ allowed, commits, warnings }, { allowed: [true, true, true, true], commits: 1, warnings: [] });
+  assert.deepEqual({ allowed, warnings }, { allowed: [true, true, true, true], warnings: [] });
 });
 
 test("a wait for creation is not logged at each attempt, and can be stopped", LIMITED, async (t) => {
@@ -99,10 +97,10 @@ test("a wait for creation is not logged at each attempt, and can be stopped", LI
 });
 
 test("a record is copied, and null and undefined are tombstones", LIMITED, async (t) => {
-  const requests: PublishRequest[] = [];
+  const requests: RecordList[] = [];
   const { port } = await serve(t, {
-    publish: (call, respond) => {
-      requests.push(call.request);
+    publishBatch: (call, respond) => {
+      requests.push(RecordList.decode(call.request.records));
       confirm(call, respond);
     },
   });

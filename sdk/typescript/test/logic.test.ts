@@ -12,7 +12,7 @@ import { Room } from "#internal/room";
 import { resolveSettings } from "#internal/settings";
 import { errorText } from "#internal/text";
 import { connect, TidemillError } from "tidemill";
-import { ConsumedRecord } from "tidemill/v1/messages";
+import { ConsumedRecord, PartitionAction, PartitionUpdate } from "tidemill/v1/messages";
 import { RejectRequest, ReleaseRequest } from "tidemill/v1/queues";
 
 test("arguments take precedence over variables, and a token turns TLS on", () => {
@@ -50,8 +50,8 @@ test("a status without details is retryable only if it comes from the transport"
   assert.deepEqual(convert(status.UNIMPLEMENTED), ["UNSUPPORTED", false]);
 });
 
-test("a request has at most 4 MiB and 10,000 records, but at least one", () => {
-  const sizes = [5 << 20, 3 << 20, 1 << 20, ...Array<number>(10_001).fill(1)];
+test("a request has less than 1 MiB and 10,000 records, but at least one", () => {
+  const sizes = [5 << 20, 768 << 10, 252 << 10, ...Array<number>(10_001).fill(1)];
   const counts = [1, 2, 3, 4].map(() => takeRequest(sizes, (size) => size).length);
   assert.deepEqual(counts, [1, 2, 10_000, 1]);
 });
@@ -85,11 +85,19 @@ test("the delay of a failing message doubles up to 30 seconds", () => {
   assert.deepEqual([1, 2, 9, 10, 2 ** 32].map(fallbackDelayMs), [100n, 200n, 25_600n, 30_000n, 30_000n]);
 });
 
-test("a request that was written for version 0.4.0 needs no newer field", () => {
+test("a request that was written for an earlier version needs no newer field", () => {
   const request: ReleaseRequest = { queue: "q", receipts: [], error: "", notStarted: true };
   assert.deepEqual(ReleaseRequest.decode(ReleaseRequest.encode(request).finish()), ReleaseRequest.create(request));
   const rejection: RejectRequest = { queue: "q", receipts: [], error: "" };
   assert.equal(RejectRequest.decode(RejectRequest.encode(rejection).finish()).workerName, "");
+  const update: PartitionUpdate = {
+    assignment: 1n,
+    failures: 0,
+    error: "",
+    failing: false,
+    action: PartitionAction.PARTITION_ACTION_PAUSE,
+  };
+  assert.equal(PartitionUpdate.decode(PartitionUpdate.encode(update).finish()).succeeded, false);
 });
 
 test("an error's text is valid UTF-8 of at most 1,024 bytes", () => {
@@ -115,6 +123,7 @@ test("an invalid option of a consumer, reader or worker is named", async () => {
     [client.consume("t", { group, concurrency: 0 }, handler), /concurrency 0: .* 1 to 10000/],
     [client.consume("t", { group, deadLetterTopic: "t" }, handler), /deadLetterTopic t: .*does not read/],
     [client.consume("t", { group, deadLetterTopic: "d", atMostOnce: true }, handler), /deadLetterTopic: .*atMostOnce/],
+    [client.consume("t", { group, cancelOnLoss: true, atMostOnce: true }, handler), /cancelOnLoss: .*atMostOnce/],
     [client.consumeBatches("t", { group, batchWaitMs: 60_001 }, handler), /batchWaitMs 60001: .* 0 to 60000/],
     [client.work("q", { prefetch: -1 }, handler), /prefetch -1: .* 0 to 10000/],
   ];

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status, type StatusObject } from "@grpc/grpc-js";
-import { InitPublisherResponse, PublishBatchResponse, RecordList } from "tidemill/v1/messages";
+import { InitPublisherResponse, PublishBatchResponse, PublishBatchRequest, RecordList } from "tidemill/v1/messages";
+import { SendRequest, SendResponse } from "tidemill/v1/queues";
 import { confirm, LIMITED, Log, open, refusal, serve, type Scope } from "./broker.js";
 
 const NOT_READY = refusal(status.UNAVAILABLE, "NOT_READY", "", 0n);
 /** Two of these do not fit into one request. */
-const LARGE = Buffer.alloc((2 << 20) + 1);
+const LARGE = Buffer.alloc(512 << 10);
 
 /** A request that the test responds to. Its summary has its keys, its sequence, and `+` for `after_previous`. */
 interface Call {
@@ -17,7 +18,6 @@ interface Call {
 
 async function openLane(t: Scope, firstSequence = 0) {
   const calls = new Log<Call>();
-  const fallbacks: string[] = [];
   const { port } = await serve(t, {
     initPublisher({ request: { previous } }, respond) {
       const sequence = previous ? previous.sequence + 1 : firstSequence;
@@ -33,10 +33,6 @@ async function openLane(t: Scope, firstSequence = 0) {
         fail: respond,
       });
     },
-    publish(call, respond) {
-      fallbacks.push(`${String(call.request.records[0]?.key)}${call.request.publisher?.sequence ?? ""}`);
-      confirm(call, respond);
-    },
   });
   const { client, warnings } = open(t, port);
   const outcomes: string[] = [];
@@ -51,7 +47,7 @@ async function openLane(t: Scope, firstSequence = 0) {
       ),
     );
   const call = (summary: string) => calls.find((each) => each.summary === summary);
-  return { client, warnings, calls, fallbacks, outcomes, publish, call };
+  return { client, warnings, calls, outcomes, publish, call };
 }
 
 test("each record gets its result from the runs of its partition", LIMITED, async (t) => {
@@ -135,21 +131,37 @@ test("the requests after a refused one get new Publishers, and lose their doubt"
   assert.deepEqual(outcomes, ["x not_written", "A", "B not_written", "C"]);
 });
 
-test(
-  "an older broker gets the same requests with Publish, and PublishBatch again after a minute",
-  LIMITED,
-  async (t) => {
-    const { calls, fallbacks, warnings, publish, call } = await openLane(t);
-    const done = publish("AB");
-    for (const summary of ["B1+", "A0"]) (await call(summary)).fail({ code: status.UNIMPLEMENTED });
-    await done;
-    await publish("c");
-    assert.deepEqual([fallbacks, calls.items.length, warnings], [["A0", "B1", "c0"], 2, []]);
-    const now = performance.now.bind(performance);
-    t.mock.method(performance, "now", () => now() + 60_000);
-    await Promise.all([publish("d"), calls.at(2).then((each) => each.succeed())]);
-  },
-);
+test("a request stays below 1 MiB", LIMITED, async (t) => {
+  const sizes: number[] = [];
+  const { port } = await serve(t, {
+    publishBatch(call, respond) {
+      sizes.push(PublishBatchRequest.encode(call.request).finish().length);
+      confirm(call, respond);
+    },
+    send({ request }, respond) {
+      sizes.push(SendRequest.encode(request).finish().length);
+      respond(null, SendResponse.create({ results: request.messages.map(() => ({})), publisher: {} }));
+    },
+  });
+  const { client } = open(t, port);
+  const [name, value] = ["n".repeat(249), Buffer.alloc(200)];
+  const fields = { key: "k", headers: { h: "v" }, dedupId: "d".repeat(128), delayMs: 2 ** 50, ttlMs: 2 ** 50 };
+  const both = () => [client.publish(name, value, fields), client.send(name, value, fields)];
+  await Promise.all(Array.from({ length: 6000 }, both).flat());
+  assert.ok(Math.max(...sizes) > 1_000_000 && Math.max(...sizes) + 5 < 1 << 20, sizes.join());
+});
+
+test("a broker of version 0.4.0 must be upgraded first", LIMITED, async (t) => {
+  const { port } = await serve(t, { publishBatch: (_, respond) => respond({ code: status.UNIMPLEMENTED }) });
+  const { client } = open(t, port);
+  const refused = { code: "UNSUPPORTED", retryable: false, message: /upgrade the brokers to version 0\.5\.0 or later/ };
+  await assert.rejects(client.publish("t", ""), { ...refused, outcome: "not_written" });
+  await assert.rejects(
+    client.consume("t", { group: "g" }, () => undefined),
+    refused,
+  );
+  await assert.rejects(client.read("t").next(), refused);
+});
 
 test("the limit of close leaves every request in flight unknown", LIMITED, async (t) => {
   const { client, calls, publish } = await openLane(t);
