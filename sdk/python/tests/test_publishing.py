@@ -146,6 +146,27 @@ class PublishingTest(FakeTest):
         self.assertEqual((sent(call), call.request.publisher.id), (([b"1"], 0, False), 8))
         write(call, 1)
 
+    def test_a_request_stays_below_the_limit_of_nginx(self):
+        def reply_to_send(call):
+            call.reply(results=[{}] * len(call.request.messages), publisher={"id": 7})
+            return len(call.request.messages)
+
+        def reply_to_publish(call):
+            write(call, 0)
+            return len(records(call))
+
+        for add, method, reply in [
+            (self.client.publish_async, "PublishBatch", reply_to_publish),
+            (self.client.send_async, "Send", reply_to_send),
+        ]:
+            left, sizes = len([add("n" * 249, bytes(1000)) for _ in range(3000)]), []
+            self.init()
+            while left:
+                sizes.append((call := self.broker.next(method)).request.ByteSize())
+                left -= reply(call)
+            # gRPC adds five bytes.
+            self.assertTrue(1_000_000 < max(sizes) < (1 << 20) - 5, sizes)
+
     def test_a_malformed_response_leaves_its_records_in_doubt(self):
         futures, call = self.together(b"a", b"b")
         call.reply(partitions=[0, 0], runs=[{"count": 1}, {"partition": 1, "count": 1}])

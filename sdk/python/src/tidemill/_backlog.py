@@ -8,8 +8,10 @@ from ._encoding import RECORD_OVERHEAD, Target
 from ._errors import Error
 from ._results import Outcome, Results
 
+# nginx refuses a request above 1 MiB by default. The margin is for the request's other fields.
+MAX_REQUEST_BYTES = (1 << 20) - 4096
 # With RECORD_OVERHEAD, this allows fewer than 32,768 records.
-MAX_REQUEST_BYTES = 4 << 20
+MAX_REQUEST_ROOM = 4 << 20
 # The limit for the methods that have a result for each record.
 MAX_REQUEST_RECORDS = 10_000
 # A smaller request waits for those in flight, so that it can grow.

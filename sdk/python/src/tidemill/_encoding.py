@@ -17,7 +17,7 @@ Outgoing: TypeAlias = tuple[Target, bytes, int]
 
 # What each record counts beyond its encoding, so that tiny ones cannot pile up without limit.
 RECORD_OVERHEAD = 128
-# This keeps a request of 4 MiB within the broker's limit of 500,000 headers.
+# This keeps a request within the broker's limit of 500,000 headers.
 HEADER_OVERHEAD = 8
 
 

@@ -8,7 +8,7 @@ import weakref
 from collections import deque
 from typing import Any, TypeAlias
 
-from ._backlog import MAX_REQUEST_BYTES, PIPELINE_BYTES, Backlog, Batch, Share
+from ._backlog import MAX_REQUEST_BYTES, MAX_REQUEST_ROOM, PIPELINE_BYTES, Backlog, Batch, Share
 from ._connection import Connection
 from ._encoding import Outgoing, Target
 from ._errors import Closed, Error
@@ -139,7 +139,7 @@ class Outbox:
             lane = self._lanes[target] = Lane(self._connection, Backlog(target, share, self._lock), self._timeout)
         backlog = lane.backlog
         is_idle, batch = not backlog.batches, backlog.open
-        if batch is None or batch.size + size > MAX_REQUEST_BYTES:
+        if batch is None or batch.encoded + len(item) > MAX_REQUEST_BYTES or batch.size + size > MAX_REQUEST_ROOM:
             backlog.open = batch = Batch(self._reporter.results())
             backlog.batches.append(batch)
         future, encoded = batch.results.add(), batch.encoded
