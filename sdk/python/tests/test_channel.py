@@ -9,9 +9,11 @@ from functools import partial
 from itertools import pairwise
 
 import grpc
+import hpack
 from support import TIMEOUT
 
 import tidemill
+from tidemill._transport.frames import HEADER, header_frames
 
 LARGE = os.urandom(9 << 20)
 
@@ -71,6 +73,13 @@ class ChannelTest(unittest.TestCase):
         self.assertEqual((raised.exception.code(), raised.exception.details()), (grpc.StatusCode.NOT_FOUND, "100% näh"))
         self.assertRaisesRegex(ValueError, "x-bad", one, b"", metadata=[("x-bad", "a\r\nb")])
         self.assertEqual(one.future(b"hang", timeout=0.05).code(), grpc.StatusCode.DEADLINE_EXCEEDED)
+
+    def test_a_server_can_lower_its_header_table_size(self):
+        self.assertEqual(self.serve(("grpc.http2.hpack_table_size.decoder", 0)).unary_unary("/t/One")(b"a"), b"a")
+        # Unlike grpcio's, this decoder insists that the client confirms the lower size.
+        decoder = hpack.Decoder()
+        decoder.max_allowed_table_size = 0
+        self.assertEqual(decoder.decode(header_frames(1, [("a", "b")])[HEADER.size :]), [("a", "b")])
 
     def test_a_cancellation_reaches_the_server_and_frees_its_stream(self):
         one = self.serve(("grpc.max_concurrent_streams", 1)).unary_unary("/t/One")

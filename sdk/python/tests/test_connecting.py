@@ -129,6 +129,18 @@ class ConnectingTest(unittest.TestCase):
     def test_a_server_that_is_down_is_passed_over(self):
         self.assertTrue(status(self.connect(f"127.0.0.1:{self.closed_port()},{self.cluster.server}")).members)
 
+    def test_an_address_that_accepts_connections_and_does_not_respond_is_passed_over(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            addresses = [silent.getsockname(), split(self.cluster.server)]
+            found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", address) for address in addresses]
+            with (
+                mock.patch("tidemill._transport.dial._resolve", return_value=found),
+                mock.patch("tidemill._transport.dial.random", random=lambda: 0),
+            ):
+                self.assertTrue(status(self.connect()).members)
+            silent.settimeout(TIMEOUT)
+            silent.accept()[0].close()
+
     def test_the_proxy_serves_only_what_cannot_be_reached_directly(self):
         proxy = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Tunnel)
         proxy.requests, proxy.daemon_threads = [], True

@@ -7,7 +7,7 @@ import os
 import random
 import socket
 import threading
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -55,10 +55,19 @@ async def first(
             task.add_done_callback(clean_up)
 
 
-async def connect(runtime: Runtime, host: str, port: int) -> socket.socket:
-    """Connect to any address of a host. The order is random, so that clients spread over the brokers."""
+async def connect(
+    runtime: Runtime,
+    host: str,
+    port: int,
+    greet: Callable[[socket.socket], Awaitable[T]],
+    discard: Callable[[T], object],
+) -> T:
+    """Connect to any address of a host. The order is random, so that clients spread over the brokers.
 
-    async def attempt(family: int, address: Any) -> socket.socket:
+    An address counts only once `greet` has returned, because a frozen server's kernel still accepts connections.
+    """
+
+    async def attempt(family: int, address: Any) -> T:
         own = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
         try:
             runtime.sockets.add(own)
@@ -67,13 +76,13 @@ async def connect(runtime: Runtime, host: str, port: int) -> socket.socket:
         except BaseException:
             own.close()
             raise
-        return own
+        return await greet(own)
 
     found = await _resolve(runtime, host, port)
     preferred = found[0][0]
     found.sort(key=lambda entry: (entry[0] != preferred, random.random()))
     attempts = [partial(attempt, entry[0], entry[4]) for entry in found]
-    return await first(attempts, NEXT_ADDRESS_AFTER, lambda unused: unused.close())
+    return await first(attempts, NEXT_ADDRESS_AFTER, discard)
 
 
 async def _resolve(runtime: Runtime, host: str, port: int) -> list[Any]:
@@ -115,28 +124,38 @@ def proxy_for(server: str, env: Mapping[str, str] = os.environ) -> str | None:
     return next((url for name in _PROXY_VARIABLES if (url := env.get(name))), None)
 
 
-async def tunnel(runtime: Runtime, url: str, server: str) -> socket.socket:
-    """Connect through a proxy. No error shows its URL, which can contain a password."""
+async def tunnel(
+    runtime: Runtime,
+    url: str,
+    server: str,
+    greet: Callable[[socket.socket], Awaitable[T]],
+    discard: Callable[[T], object],
+) -> T:
+    """Like `connect`, through a proxy. No error shows its URL, which can contain a password."""
     proxy, host, port = _parse(url)
     request = f"CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n"
     if proxy.username is not None:
         user = base64.b64encode(unquote(f"{proxy.username}:{proxy.password or ''}").encode()).decode()
         request += f"Proxy-Authorization: Basic {user}\r\n"
-    own, response = await connect(runtime, host, port), b""
-    try:
-        await runtime.loop.sock_sendall(own, f"{request}\r\n".encode())
-        while not response.endswith(b"\r\n\r\n"):
-            # What follows the response belongs to the server.
-            if not (byte := await runtime.loop.sock_recv(own, 1)) or len(response) > MAX_PROXY_RESPONSE_BYTES:
-                raise OSError(f"the proxy {host}:{port} sent no valid response")
-            response += byte
-        status = response.partition(b"\r\n")[0].partition(b" ")[2][:100]
-        if not status.startswith(b"2"):
-            raise OSError(f"the proxy {host}:{port} returned {status.decode(errors='replace')!r}")
-    except BaseException:
-        own.close()
-        raise
-    return own
+
+    async def pass_through(own: socket.socket) -> T:
+        response = b""
+        try:
+            await runtime.loop.sock_sendall(own, f"{request}\r\n".encode())
+            while not response.endswith(b"\r\n\r\n"):
+                # What follows the response belongs to the server.
+                if not (byte := await runtime.loop.sock_recv(own, 1)) or len(response) > MAX_PROXY_RESPONSE_BYTES:
+                    raise OSError(f"the proxy {host}:{port} sent no valid response")
+                response += byte
+            status = response.partition(b"\r\n")[0].partition(b" ")[2][:100]
+            if not status.startswith(b"2"):
+                raise OSError(f"the proxy {host}:{port} returned {status.decode(errors='replace')!r}")
+        except BaseException:
+            own.close()
+            raise
+        return await greet(own)
+
+    return await connect(runtime, host, port, pass_through, discard)
 
 
 def _parse(url: str) -> tuple[SplitResult, str, int]:

@@ -26,7 +26,8 @@ def frame(kind: int, flags: int, stream: int, payload: bytes | memoryview = b"")
 
 def header_frames(stream: int, headers: Iterable[tuple[str, str]]) -> bytes:
     """Encode a request's headers as literals that are never indexed. hpack's encoder would log the token."""
-    block = b"".join(b"\x10" + _string(name) + _string(value) for name, value in headers)
+    # The block first sets the size of its table to 0. A server that has lowered HEADER_TABLE_SIZE insists on that.
+    block = b"\x20" + b"".join(b"\x10" + _string(name) + _string(value) for name, value in headers)
     frames = b""
     for start in range(0, len(block), DEFAULT_FRAME_SIZE):
         end = start + DEFAULT_FRAME_SIZE

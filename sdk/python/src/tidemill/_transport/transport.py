@@ -125,19 +125,13 @@ class Transport(Watched):
                 self._submit(call)
 
     async def _reach(self, server: str) -> Link:
-        routes = [partial(dial.connect, self.runtime, *dial.split(server))]
+        greet = partial(self._open, server)
+        routes = [partial(dial.connect, self.runtime, *dial.split(server), greet, _discard)]
         if proxy := dial.proxy_for(server):
-            routes.append(partial(dial.tunnel, self.runtime, proxy, server))
-        return await dial.first([partial(self._open_in_time, server, route) for route in routes], HEAD_START, _discard)
+            routes.append(partial(dial.tunnel, self.runtime, proxy, server, greet, _discard))
+        return await dial.first([partial(_in_time, route) for route in routes], HEAD_START, _discard)
 
-    async def _open_in_time(self, server: str, route: Callable[[], Awaitable[socket.socket]]) -> Link:
-        try:
-            return await asyncio.wait_for(self._open(server, route), CONNECT_TIMEOUT)
-        except asyncio.TimeoutError:
-            raise OSError(f"no connection within {CONNECT_TIMEOUT:g} seconds") from None
-
-    async def _open(self, server: str, route: Callable[[], Awaitable[socket.socket]]) -> Link:
-        own = await route()
+    async def _open(self, server: str, own: socket.socket) -> Link:
         link = Link(server, self._name or server, self._credentials, self._submit, self._retired)
         self._links.add(link)
         name = (self._name or dial.split(server)[0]) if link.context else None
@@ -160,6 +154,13 @@ class Transport(Watched):
         if not self.closed:
             self.state = state
             self.changed()
+
+
+async def _in_time(route: Callable[[], Awaitable[Link]]) -> Link:
+    try:
+        return await asyncio.wait_for(route(), CONNECT_TIMEOUT)
+    except asyncio.TimeoutError:
+        raise OSError(f"no connection within {CONNECT_TIMEOUT:g} seconds") from None
 
 
 def _discard(link: Link) -> None:
