@@ -9,6 +9,7 @@ examples/run.sh venv
 venv=$(realpath "${CARGO_TARGET_DIR:-target}")/venv
 export PYTHONDONTWRITEBYTECODE=1
 cd sdk/python
+"$venv/bin/python" -m pip install --quiet --disable-pip-version-check -r tests/requirements.txt
 
 "$venv/bin/ruff" format --no-cache --check --quiet .
 "$venv/bin/ruff" check --no-cache --quiet .

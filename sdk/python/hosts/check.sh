@@ -32,6 +32,9 @@ test_with() {
 }
 
 mapfile -t ranges < <(sed -n '/^dependencies = \[/,/^\]/s/^ *"\(.*\)",$/\1/p' pyproject.toml)
+# The extra needs only OpenTelemetry's API, and the tests need the SDK of the same version.
+extra=$(sed -n 's/^opentelemetry = \["\(.*\)"\]$/\1/p' pyproject.toml)
+ranges+=("$extra" "${extra/-api/-sdk}")
 oldest=("${ranges[@]%%,*}")
 test_with "${oldest[@]/>=/==}"
 test_with --upgrade "${ranges[@]}"
