@@ -14,7 +14,7 @@ def handle(record: tidemill.Record) -> None:
 
 
 def consume(client: tidemill.Client, topic: str, group: str) -> None:
-    client.consume(topic, group=group, handler=handle, dead_letter_topic=f"{topic}-dead", max_attempts=1000)
+    client.consume(topic, group=group, handler=handle, dead_letter_topic=f"{topic}-dead")
 
 
 def main() -> None:

@@ -34,7 +34,6 @@ def load(client: tidemill.Client, topic: str, group: str) -> None:
         batch_wait=0.2,
         concurrency=8,
         dead_letter_topic=f"{topic}-dead",
-        max_attempts=1000,
     )
 
 
