@@ -9,7 +9,7 @@ function handle(record: ConsumedRecord): void {
 }
 
 function consume(client: Client, topic: string, group: string): Promise<void> {
-  return client.consume(topic, { group, deadLetterTopic: `${topic}-dead`, maxAttempts: 1000 }, handle);
+  return client.consume(topic, { group, deadLetterTopic: `${topic}-dead` }, handle);
 }
 
 const args = process.argv.slice(2);

@@ -16,7 +16,7 @@ function store(records: ConsumedRecord[]): void {
 
 function load(client: Client, topic: string, group: string): Promise<void> {
   const lists = { batchSize: 1000, batchWaitMs: 200, concurrency: 8 };
-  return client.consumeBatches(topic, { group, ...lists, deadLetterTopic: `${topic}-dead`, maxAttempts: 1000 }, store);
+  return client.consumeBatches(topic, { group, ...lists, deadLetterTopic: `${topic}-dead` }, store);
 }
 
 const args = process.argv.slice(2);
