@@ -18,6 +18,7 @@
     <!-- An application gets these versions, unless it chooses others. -->
     <grpc.version>1.86.0</grpc.version>
     <protobuf.version>4.37.1</protobuf.version>
+    <opentelemetry.version>1.68.0</opentelemetry.version>
     <output.directory>${project.basedir}/target</output.directory>
   </properties>
 
@@ -42,6 +43,19 @@
       <artifactId>grpc-netty-shaded</artifactId>
       <version>${grpc.version}</version>
       <scope>runtime</scope>
+    </dependency>
+    <!-- Only dev.tidemill.opentelemetry needs it, and an application that uses that package adds it. -->
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>${opentelemetry.version}</version>
+      <scope>provided</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-sdk-testing</artifactId>
+      <version>${opentelemetry.version}</version>
+      <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>

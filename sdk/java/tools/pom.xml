@@ -17,6 +17,11 @@
       <artifactId>checkstyle</artifactId>
       <version>12.3.1</version>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-sdk-testing</artifactId>
+      <version>1.68.0</version>
+    </dependency>
   </dependencies>
 
   <build>
@@ -34,6 +39,18 @@
             </goals>
             <configuration>
               <outputDirectory>${project.build.directory}/checkstyle</outputDirectory>
+              <excludeGroupIds>io.opentelemetry</excludeGroupIds>
+            </configuration>
+          </execution>
+          <execution>
+            <id>opentelemetry</id>
+            <phase>validate</phase>
+            <goals>
+              <goal>copy-dependencies</goal>
+            </goals>
+            <configuration>
+              <outputDirectory>${project.build.directory}/opentelemetry</outputDirectory>
+              <includeGroupIds>io.opentelemetry</includeGroupIds>
             </configuration>
           </execution>
           <execution>

@@ -27,12 +27,12 @@ lint() {
 
 # compile_and_test JARS FOLDER...: compiles the folders with the jars in JARS and all lints, and runs their tests.
 compile_and_test() {
-    local jars=$1 sources
+    local path="$1/*:$dir/tools/junit.jar:$dir/tools/opentelemetry/*" sources
     mapfile -t sources < <(find "${@:2}" -name '*.java')
     rm -rf "$dir/test-classes"
     # Checkstyle requires the comments. Doclint's "missing" group would also require a tag for every parameter and result.
     javac "${quick[@]/#/-J}" --release 17 -proc:none -encoding UTF-8 -Xlint:all -Xdoclint:all,-missing -Werror \
-        -cp "$jars/*:$dir/tools/junit.jar" -d "$dir/test-classes" "${sources[@]}"
-    java "${quick[@]}" -cp "$dir/test-classes:$jars/*:$dir/tools/junit.jar" org.junit.platform.console.ConsoleLauncher execute \
+        -cp "$path" -d "$dir/test-classes" "${sources[@]}"
+    java "${quick[@]}" -cp "$dir/test-classes:$path" org.junit.platform.console.ConsoleLauncher execute \
         --disable-banner --disable-ansi-colors --fail-if-no-tests --scan-classpath "$dir/test-classes"
 }
