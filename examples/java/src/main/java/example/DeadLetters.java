@@ -20,11 +20,7 @@ public final class DeadLetters {
   }
 
   static void consume(Client client, String topic, String group) throws InterruptedException {
-    var options =
-        ConsumeOptions.topics(topic)
-            .group(group)
-            .deadLetterTopic(topic + "-dead")
-            .maxAttempts(1000);
+    var options = ConsumeOptions.topics(topic).group(group).deadLetterTopic(topic + "-dead");
     client.consume(options, DeadLetters::handle).await();
   }
 

@@ -34,8 +34,7 @@ public final class Loader {
             .batchSize(1000)
             .batchWait(Duration.ofMillis(200))
             .concurrency(8)
-            .deadLetterTopic(topic + "-dead")
-            .maxAttempts(1000);
+            .deadLetterTopic(topic + "-dead");
     client.consumeBatches(options, Loader::store).await();
   }
 
