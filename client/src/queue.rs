@@ -11,6 +11,9 @@ use crate::{
     call::{Reply, rpc},
 };
 
+/// The feature level from which dead letters can be redriven to a consumer group.
+const GROUP_REDRIVE_LEVEL: u32 = 19;
+
 /// How a worker settles the messages that it received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -149,8 +152,12 @@ impl Queues {
             let (max, mut total) = (max.unwrap_or(counts.available + counts.unread + counts.delayed), 0);
             while total < max {
                 let destination = destination.unwrap_or_default().to_owned();
-                let request =
-                    v1::RedriveQueueRequest { name: name.to_owned(), destination, max_messages: max - total };
+                let request = v1::RedriveQueueRequest {
+                    name: name.to_owned(),
+                    destination,
+                    max_messages: max - total,
+                    group: String::new(),
+                };
                 let what = format!("redrive queue {name}");
                 match self.client.call_patiently(what, rpc!(queues.redrive_queue(request))).await?.moved {
                     0 => break,
@@ -158,6 +165,39 @@ impl Queues {
                 }
             }
             Ok(total)
+        })
+    }
+
+    /// Moves the dead letters of a consumer group from the queue `name` to the ends of their original partitions, where only that
+    /// group gets them. It stops after `max`, or as [`Self::redrive`] does. The response counts those that had to stay, with the
+    /// reason. It needs feature level 19.
+    pub fn redrive_to_group<'a>(
+        &'a self,
+        name: &'a str,
+        group: &'a str,
+        max: Option<u64>,
+    ) -> Reply<'a, v1::RedriveQueueResponse> {
+        Box::pin(async move {
+            let what = format!("redrive queue {name}");
+            self.client.check_level(&what, "redrives to a group", GROUP_REDRIVE_LEVEL).await?;
+            let counts = self.describe(name).await?.counts.unwrap_or_default();
+            // A wrong group is reported even if there is nothing to move.
+            let (max, mut moved) =
+                (max.unwrap_or(counts.available + counts.unread + counts.delayed).max(1), 0);
+            loop {
+                let request = v1::RedriveQueueRequest {
+                    name: name.to_owned(),
+                    group: group.to_owned(),
+                    max_messages: max - moved,
+                    ..v1::RedriveQueueRequest::default()
+                };
+                let last =
+                    self.client.call_patiently(what.clone(), rpc!(queues.redrive_queue(request))).await?;
+                moved += last.moved;
+                if !last.unfinished || moved >= max {
+                    return Ok(v1::RedriveQueueResponse { moved, ..last });
+                }
+            }
         })
     }
 

@@ -103,6 +103,7 @@ impl Group {
             session_timeout_ms: self.session_ms,
             rebalance_timeout_ms: 60_000,
             start_at: None,
+            crashes: Vec::new(),
         }
     }
 

@@ -199,6 +199,7 @@ impl Coordinator {
             session_ms: m.session_ms,
             rebalance_ms: m.rebalance_ms,
             start_at: g.config.as_ref().and_then(|c| c.start_at),
+            crashes: g.crashes_for(member),
         })
     }
 

@@ -20,6 +20,7 @@
 pub mod assignor;
 pub mod classic;
 mod coordinator;
+mod crashes;
 mod error;
 pub mod log;
 mod model;
@@ -31,17 +32,20 @@ mod shared_map;
 mod topics;
 
 pub use coordinator::{Coordinator, Effects, Outcome};
+pub use crashes::Crashes;
 pub use error::GroupError;
 pub use model::{
     Assignment, CommitOrder, Committed, Declaration, Group, GroupState, MAX_RESETS, Member, MemberId, Now,
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use ops::{
-    Enrolment, MAX_ZONE_BYTES, NO_TOPICS, NotCopied, OwnerZones, Poll, PollAction, StreamId, ZONES_LEVEL,
+    Enrolment, MAX_ZONE_BYTES, NO_TOPICS, NotCopied, OwnerZones, Poll, PollAction, RESUMPTION_LEVEL,
+    StreamId, ZONES_LEVEL,
 };
 pub use report::{HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
 pub use requests::{
-    Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
+    Commit, CommitDone, Declare, Heartbeat, Hold, Join, Leave, Release, Released, Reset, ResetOutcome,
+    ResumeKey,
 };
 pub use tidemill_types::HandlerFailures;
 pub use topics::{MAX_PARTITIONS, TopicEntry, TopicPattern, Topics, scoped_pattern, unscoped_pattern};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_types::{Claim, GroupName, PartitionId, TopicName};
 
-use crate::{Committed, HandlerReport, MemberId, Subscription};
+use crate::{Committed, Crashes, HandlerReport, MemberId, Subscription};
 
 /// A join.
 #[derive(Clone, Debug)]
@@ -29,6 +29,26 @@ pub struct Join {
     pub rebalance_ms: Option<u32>,
     /// The zone in which it reads.
     pub zone: Option<String>,
+    /// Set if the membership can outlive its stream. `attempt` then numbers the streams.
+    pub resume: Option<ResumeKey>,
+}
+
+/// A random number, other than 0, that tells a membership from every other with its member id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResumeKey {
+    /// Begin a membership with this key.
+    New(u64),
+    /// Continue the membership that has it.
+    Known(u64),
+}
+
+impl ResumeKey {
+    /// The number.
+    #[must_use]
+    pub fn get(self) -> u64 {
+        let (Self::New(key) | Self::Known(key)) = self;
+        key
+    }
 }
 
 /// A sign of life.
@@ -63,6 +83,17 @@ pub struct Leave {
     pub epoch: u64,
     /// A static member that comes back: its partitions wait.
     pub comes_back: bool,
+    /// It leaves only if it is not resumed first.
+    pub hold: Option<Hold>,
+}
+
+/// How a member whose stream has ended waits to be resumed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hold {
+    /// How long it keeps its partitions.
+    pub ms: u32,
+    /// Where it has crashed, if it is not resumed.
+    pub crashes: Vec<Crashes>,
 }
 
 /// Offsets to be committed.

@@ -220,6 +220,7 @@ pub(crate) fn remove(g: &mut Group, id: &MemberId, dirty: &mut Dirty) -> Option<
 
 /// What a member had is free.
 pub(crate) fn free(g: &mut Group, m: &Member, id: &MemberId) {
+    g.count_crashes(id);
     for p in m.assigned.keys().chain(m.revoking.keys()) {
         if g.owners.get(p) == Some(id) {
             g.owners.remove(p);

@@ -13,11 +13,13 @@
 //! | Z | when the owners and the members have settled too, each member reads in its own zone |
 
 mod model;
+mod resumption;
 mod scope;
 mod streams;
 mod world;
 mod zones;
 
 pub use model::{GroupModel, Step};
+pub use resumption::{ResumptionModel, ResumptionState, ResumptionStep};
 pub use scope::GroupScope;
 pub use world::World;

@@ -150,7 +150,13 @@ impl Model for GroupModel {
             Step::Expire(m) => {
                 w.left[4] -= 1;
                 if let Some(a) = w.coordinator.assignment(&group(), &id(m)) {
-                    let gone = Leave { group: group(), member: id(m), epoch: a.epoch, comes_back: false };
+                    let gone = Leave {
+                        group: group(),
+                        member: id(m),
+                        epoch: a.epoch,
+                        comes_back: false,
+                        hold: None,
+                    };
                     let life =
                         w.coordinator.group(&group()).and_then(|g| Some(g.members.get(&id(m))?.attempt));
                     w.coordinator.leave(&gone, NOW);

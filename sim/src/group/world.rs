@@ -141,6 +141,7 @@ impl World {
                     session_ms: None,
                     rebalance_ms: None,
                     zone: self.zone_of(m),
+                    resume: None,
                 };
                 let outcome = self.coordinator.join(join, NOW);
                 let ok = outcome.answer.is_ok();
@@ -189,7 +190,7 @@ impl World {
             Message::Leave { m, attempt, epoch } => {
                 let known =
                     self.coordinator.group(&group()).and_then(|g| Some(g.members.get(&id(m))?.attempt));
-                let leave = Leave { group: group(), member: id(m), epoch, comes_back: false };
+                let leave = Leave { group: group(), member: id(m), epoch, comes_back: false, hold: None };
                 let left = self.coordinator.leave(&leave, NOW).answer.is_ok();
                 if left && known != Some(attempt) {
                     self.broken = Some(format!("L: life {known:?} of m{m} was ended by life {attempt}"));

@@ -16,6 +16,7 @@ mod pipeline;
 mod queue;
 mod rebuild;
 mod repair;
+mod resumption_model;
 mod sessions;
 mod transaction_model;
 mod two_of_two;

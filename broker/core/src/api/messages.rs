@@ -126,6 +126,36 @@ pub struct ConsumeStreamStart {
     pub until_end: bool,
     /// With `until_end`: ends that replace the present ones, as topic, partition and offset.
     pub ends: Vec<(String, u32, Offset)>,
+    /// With a group: asks for a membership that outlives the stream.
+    pub resumption: Option<Resumption>,
+    /// With `resumption`: where a record goes that keeps ending the client's process.
+    pub dead_letter_topic: Option<String>,
+}
+
+/// What a client keeps from one stream to the next.
+#[derive(Clone, Debug, Default)]
+pub struct Resumption {
+    /// The latest [`Delivered::resume_token`]; empty if there is none.
+    pub token: Bytes,
+    /// Counts the client's streams, from 1.
+    pub stream: u64,
+    /// The assignments that are neither lost nor released.
+    pub assignments: Vec<ResumedAssignment>,
+}
+
+/// An assignment of an earlier stream.
+#[derive(Clone, Debug, Default)]
+pub struct ResumedAssignment {
+    /// The [`PartitionAssignment::id`].
+    pub id: u64,
+    /// The [`PartitionAssignment::grant`].
+    pub grant: Bytes,
+    /// Everything before this offset is processed.
+    pub processed: Offset,
+    /// A running handler may report progress up to this offset.
+    pub received: Offset,
+    /// Whether the client has to release it.
+    pub revoked: bool,
 }
 
 /// A request on such a stream.
@@ -152,6 +182,32 @@ pub struct PartitionUpdate {
     pub failing: bool,
     /// It is applied last.
     pub action: Option<PartitionAction>,
+    /// Whether a call has returned or has rejected its record since the previous update.
+    pub succeeded: bool,
+    /// The calls that have failed for one record since then.
+    pub failed: Option<FailedRecord>,
+}
+
+/// A record for which the handler fails.
+#[derive(Clone, Copy, Debug)]
+pub struct FailedRecord {
+    /// Its offset.
+    pub offset: Offset,
+    /// The failed calls since the previous update.
+    pub calls: u32,
+    /// Whether the client waits for a [`RecordVerdict`].
+    pub exhausted: bool,
+}
+
+/// Whether a failing record is to become a dead letter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordVerdict {
+    /// The [`PartitionAssignment::id`].
+    pub assignment: u64,
+    /// The record's offset.
+    pub offset: Offset,
+    /// False if its failures may come from an outage.
+    pub give_up: bool,
 }
 
 /// Changes whether a partition is delivered.
@@ -182,6 +238,16 @@ pub struct Delivered {
     pub lost: Vec<u64>,
     /// As [`Consumed::failures`].
     pub failures: Vec<(String, u32, RequestError)>,
+    /// Only in the first response: the stream can be resumed. Only such a stream has the fields after this one.
+    pub resumable: bool,
+    /// The token for the next stream; empty if it is unchanged.
+    pub resume_token: Bytes,
+    /// Whether the coordinator has just confirmed the member.
+    pub confirmed: bool,
+    /// Released assignments whose progress is no longer needed.
+    pub released: Vec<u64>,
+    /// One for each exhausted record.
+    pub verdicts: Vec<RecordVerdict>,
 }
 
 /// One period in which a stream reads a partition.
@@ -199,6 +265,8 @@ pub struct PartitionAssignment {
     pub end: Option<Offset>,
     /// Whether the client has known another topic by this name.
     pub recreated: bool,
+    /// Identifies the coordinator's grant to the next stream; empty unless this one can be resumed.
+    pub grant: Bytes,
 }
 
 /// Consecutive offsets of one assignment. It has batches, records or neither.
@@ -218,6 +286,8 @@ pub struct PartitionDelivery {
     pub batches: Vec<StoredBatch>,
     /// Decoded records with their offsets.
     pub records: Vec<(Offset, Record)>,
+    /// Whether the stream delivers nothing more until this is processed.
+    pub isolated: bool,
 }
 
 /// Asks for a copy of a record that a group cannot process.

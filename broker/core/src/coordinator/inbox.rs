@@ -235,6 +235,7 @@ mod tests {
             session_ms: Some(SESSION_MS),
             rebalance_ms: None,
             zone: None,
+            resume: None,
         };
         let epoch = c.join(join, at(0)).answer.unwrap().epoch;
         (c, epoch)

@@ -51,10 +51,13 @@ impl Groups {
         ctx: &RequestContext,
         group: &GroupName,
     ) -> Result<(), RequestError> {
+        self.await_departures(ctx, group).await?;
         let name = group.clone();
         let exists = self.query_group(ctx, group, |c, name| c.group(name).is_some()).await?;
         let audit = ctx.audit(Change::group("delete group", group).expected(exists)).await;
-        audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await).await
+        audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await).await?;
+        self.node.metrics().group_dead_letters.forget(group);
+        Ok(())
     }
 
     /// Releases the claim on a group, and deletes the group if `release` asks for that.
@@ -71,6 +74,9 @@ impl Groups {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
             if release.uid.is_empty() {
                 return Err(RequestError::missing("claim_uid", "the uid that holds the claim"));
+            }
+            if release.delete {
+                self.await_departures(ctx, &group).await?;
             }
             if release.delete {
                 let found = self.query_group(ctx, &group, |c, name| {

@@ -61,6 +61,7 @@ impl Groups {
     pub(super) fn visible_assignment(&self, ctx: &RequestContext, mut assignment: Assignment) -> Assignment {
         assignment.assigned.retain(|(p, _)| self.metadata.shows_topic(ctx, p.topic));
         assignment.revoking.retain(|(p, _)| self.metadata.shows_topic(ctx, p.topic));
+        assignment.crashes.retain(|c| self.metadata.shows_topic(ctx, c.partition.topic));
         assignment
     }
 

@@ -1,12 +1,16 @@
 //! Group membership through single requests.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use tidemill_group::{Assignment, Coordinator, Heartbeat, Join, Leave};
 use tidemill_runtime::defaults;
+use tidemill_types::GroupName;
 
 use super::{
     Groups,
     grants::{authorize_heartbeat, authorize_subscription},
+    machine::GroupMachine,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -15,6 +19,8 @@ use crate::{
 
 /// A client's description of itself is cut after this many characters.
 const MAX_CLIENT_CHARS: usize = 200;
+/// A little longer than a member is held after its connection has closed.
+const DEPARTURE_WAIT: Duration = Duration::from_millis(1_500);
 
 /// Authorizes a join, generates a missing member id, and adds the caller's address to the client description.
 pub(super) fn prepare_join(ctx: &RequestContext, mut join: Join) -> Result<Join, RequestError> {
@@ -75,6 +81,29 @@ impl Groups {
             let assignment = self.grow_group(ctx, beat, Coordinator::heartbeat).await?;
             Ok(self.visible_assignment(ctx, assignment))
         })
+    }
+
+    /// Waits briefly for the held members to leave or be resumed, so that a request which needs an empty group can follow at once
+    /// when a script has killed its consumer.
+    pub(super) async fn await_departures(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<(), RequestError> {
+        let held = self.query_group(ctx, group, |c, name| c.held_members(name).cloned().collect::<Vec<_>>());
+        let held = held.await?;
+        let departures = async {
+            for member in held {
+                let (name, id) = (group.clone(), member.clone());
+                let is_over = move |m: &GroupMachine| {
+                    m.groups.held_members(&name).all(|held| *held != id).then_some(())
+                };
+                self.coordinator(group, ctx.deadline).await?.park((group.clone(), member), is_over).await?;
+            }
+            Ok(())
+        };
+        // The request itself then finds the members that remain.
+        tokio::time::timeout(DEPARTURE_WAIT, departures).await.unwrap_or(Ok(()))
     }
 
     /// Removes a member from its group.

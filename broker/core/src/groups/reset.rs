@@ -7,7 +7,7 @@ use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{GroupName, Offset, PartitionId};
 
-use super::{Groups, find::group_error};
+use super::{Groups, find::group_error, lag::partition_lag};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, permits},
     api::{Isolation, OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
@@ -53,6 +53,11 @@ impl Groups {
             for topic in &r.topics {
                 authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             }
+            self.await_departures(ctx, &r.group).await?;
+            if r.rewind_only && matches!(r.target, ResetTarget::Remove) {
+                let why = "a group without an offset can start anywhere";
+                return Err(RequestError::invalid_because("rewind_only", why, "false with remove"));
+            }
             let id = r.once.as_ref().map(|(id, _)| id.clone());
             let current = self.query_group(ctx, &r.group, move |c, name| {
                 let applied = id.is_some_and(|id| c.reset_done(name, &id));
@@ -68,7 +73,7 @@ impl Groups {
             if members > 0 && !r.evict {
                 return Err(group_error(&r.group, &GroupError::NotEmpty { members }));
             }
-            let plan = self.plan_reset(ctx, &r, &before).await?;
+            let mut plan = self.plan_reset(ctx, &r, &before).await?;
             if plan.is_empty() && r.once.is_none() {
                 if !exists {
                     return Err(group_error(&r.group, &GroupError::UnknownGroup));
@@ -78,13 +83,20 @@ impl Groups {
                     return Err(RequestError::invalid_because("topics", why, "the topics to reset"));
                 }
             }
-            let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
-                topic: self.metadata.live_topic_name(p.topic).unwrap_or_default(),
-                partition: p.index,
-                from: before.get(p).map(|c| c.offset),
-                to: new.as_ref().map(|c| c.offset),
+            let skips = Box::pin(self.count_skips(ctx, &r.group, &plan, &before)).await?;
+            let change = |(p, new): (&PartitionId, &Option<Committed>)| {
+                let from = before.get(p).map(|c| c.offset);
+                let (to, skipped) = match skips.get(p) {
+                    Some(_) if r.rewind_only => (from, 0),
+                    skipped => (new.as_ref().map(|c| c.offset), skipped.copied().unwrap_or(0)),
+                };
+                let topic = self.metadata.live_topic_name(p.topic).unwrap_or_default();
+                OffsetChange { topic, partition: p.index, from, to, skipped: Some(skipped) }
             };
             let changes: Vec<OffsetChange> = plan.iter().map(change).collect();
+            if r.rewind_only {
+                plan.retain(|p, _| !skips.contains_key(p));
+            }
             let mut already = false;
             if r.execute {
                 let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
@@ -97,6 +109,30 @@ impl Groups {
             }
             Ok(ResetResult { changes, executed: r.execute && !already, already })
         })
+    }
+
+    /// The partitions that a plan moves forward, each with the number of unread records that it skips.
+    async fn count_skips(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        plan: &Plan,
+        before: &Offsets,
+    ) -> Result<BTreeMap<PartitionId, u64>, RequestError> {
+        let from = |p: &PartitionId| before.get(p).map(|c| c.offset);
+        let targets = plan.iter().filter_map(|(p, new)| Some((*p, new.as_ref()?.offset)));
+        let forward: Vec<_> = targets.filter(|(p, to)| from(p).unwrap_or(0) < *to).collect();
+        let queries: Vec<_> = forward.iter().map(|(p, _)| (*p, OffsetSpec::Earliest)).collect();
+        // The caller's quota pays for the lookups of the plan.
+        let starts = self.reads.partition_offsets(&ctx.elevated(), &queries).await;
+        let (start_at, mut skips) = (self.start_of(group), BTreeMap::new());
+        for ((p, to), start) in forward.into_iter().zip(starts) {
+            let skipped = partition_lag(from(&p), start_at, (start?, Offset(to))).unsigned_abs();
+            if skipped > 0 || from(&p).is_some() {
+                skips.insert(p, skipped);
+            }
+        }
+        Ok(skips)
     }
 
     async fn plan_reset(

@@ -21,6 +21,7 @@ use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+pub use self::consume::DeadLetterWriter;
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
     publish::{AtomicProducers, Checksums, Gates},

@@ -8,12 +8,12 @@ use tidemill_broker_core::{
     },
     names::group_name,
 };
-use tidemill_group::{Assignment, CommitDone, Committed, Leave, Subscription};
+use tidemill_group::{Assignment, CommitDone, Committed, Leave, ResumeKey, Subscription};
 use tidemill_partition_log::{Gap, GapKind, StoredBatch};
 use tidemill_proto::v1::{self, reset_offsets_request::To, subscribe_request::Request};
 use tidemill_types::{Epoch, Offset, PartitionId, TopicId};
 
-use super::{error, fetch, group_config, handler, record};
+use super::{error, fetch, group_config, handler, membership, record};
 
 pub(crate) fn fetch_request(r: FetchRequest) -> v1::FetchRequest {
     let partition = |p: FetchPartition| v1::FetchPartition {
@@ -31,6 +31,7 @@ pub(crate) fn fetch_request(r: FetchRequest) -> v1::FetchRequest {
         max_wait_ms: r.max_wait_ms,
         as_records: r.decode,
         isolation: fetch::isolation_to_proto(r.isolation),
+        group: r.group.map(|group| group.to_string()).unwrap_or_default(),
     }
 }
 
@@ -81,6 +82,8 @@ pub(crate) fn subscribe_request(r: SubscribeRequest) -> v1::SubscribeRequest {
             rebalance_timeout_ms: j.rebalance_ms.unwrap_or(0),
             client: j.client,
             zone: j.zone.unwrap_or_default(),
+            resume_key: j.resume.map_or(0, ResumeKey::get),
+            resume: matches!(j.resume, Some(ResumeKey::Known(_))),
         }),
         MemberRequest::Heartbeat(h) => Request::Heartbeat(v1::HeartbeatRequest {
             group: h.group.to_string(),
@@ -112,6 +115,8 @@ pub(crate) fn leave_request(l: &Leave) -> v1::LeaveGroupRequest {
         member: l.member.to_string(),
         epoch: l.epoch,
         comes_back: l.comes_back,
+        hold_ms: l.hold.as_ref().map_or(0, |hold| hold.ms),
+        crashes: l.hold.iter().flat_map(|hold| &hold.crashes).map(membership::crashes_to_proto).collect(),
     }
 }
 
@@ -130,6 +135,7 @@ pub(crate) fn assignment(r: v1::SubscribeResponse) -> Result<Assignment, Request
         session_ms: a.session_timeout_ms,
         rebalance_ms: a.rebalance_timeout_ms,
         start_at: a.start_at.as_ref().map(group_config::start_at).transpose()?,
+        crashes: a.crashes.iter().map(membership::crashes).collect(),
     })
 }
 
@@ -167,6 +173,7 @@ pub(crate) fn reset_request(r: ResetRequest) -> v1::ResetOffsetsRequest {
         execute: r.execute,
         once: r.once.map(|(id, to)| v1::ResetOnce { id, to }),
         evict: r.evict,
+        rewind_only: r.rewind_only,
     }
 }
 
@@ -177,6 +184,7 @@ pub(crate) fn reset_result(r: v1::ResetOffsetsResponse) -> ResetResult {
         partition: c.partition,
         from: known(c.from),
         to: known(c.to),
+        skipped: c.skipped,
     });
     ResetResult { changes: changes.collect(), executed: r.executed, already: r.already }
 }

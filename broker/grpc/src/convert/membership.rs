@@ -8,11 +8,14 @@ use tidemill_broker_core::{
     heartbeat_interval_ms,
     names::{group_name, topic_name},
 };
-use tidemill_group::{Assignment, Heartbeat, Join, Leave, Subscription};
+use tidemill_group::{Assignment, Crashes, Heartbeat, Hold, Join, Leave, ResumeKey, Subscription};
 use tidemill_proto::v1::{self, subscribe_request::Request};
 use tidemill_types::{PartitionId, TopicId};
 
 use super::{group_config::start_at_to_proto, handler, optional};
+
+/// The partitions of one stream.
+const MAX_CRASHES: usize = 10_000;
 
 pub(crate) fn request(
     broker: &Broker,
@@ -43,6 +46,11 @@ pub(crate) fn join(r: v1::JoinGroupRequest) -> Result<Join, RequestError> {
         session_ms: optional(r.session_timeout_ms),
         rebalance_ms: optional(r.rebalance_timeout_ms),
         zone: optional(r.zone),
+        resume: if r.resume {
+            Some(ResumeKey::Known(r.resume_key))
+        } else {
+            optional(r.resume_key).map(ResumeKey::New)
+        },
     })
 }
 
@@ -64,12 +72,24 @@ pub(crate) fn heartbeat(
 }
 
 pub(crate) fn leave(r: v1::LeaveGroupRequest) -> Result<Leave, RequestError> {
+    RequestError::check_count("crashes", r.crashes.len(), 0, MAX_CRASHES)?;
     Ok(Leave {
         group: group_name(&r.group)?,
         member: r.member.into(),
         epoch: r.epoch,
         comes_back: r.comes_back,
+        hold: optional(r.hold_ms).map(|ms| Hold { ms, crashes: r.crashes.iter().map(crashes).collect() }),
     })
+}
+
+pub(super) fn crashes(c: &v1::PartitionCrashes) -> Crashes {
+    let partition = PartitionId { topic: TopicId(c.topic_id), index: c.partition };
+    Crashes { partition, offset: c.offset, shared: c.shared, isolated: c.isolated }
+}
+
+pub(super) fn crashes_to_proto(c: &Crashes) -> v1::PartitionCrashes {
+    let Crashes { partition, offset, shared, isolated } = *c;
+    v1::PartitionCrashes { topic_id: partition.topic.0, partition: partition.index, offset, shared, isolated }
 }
 
 fn subscription(s: v1::Subscription) -> Result<Subscription, RequestError> {
@@ -124,5 +144,6 @@ pub(crate) fn assignment(broker: &Broker, ctx: &RequestContext, a: Assignment) -
         session_timeout_ms: a.session_ms,
         rebalance_timeout_ms: a.rebalance_ms,
         start_at: a.start_at.map(start_at_to_proto),
+        crashes: a.crashes.iter().map(crashes_to_proto).collect(),
     }
 }

@@ -153,7 +153,9 @@ impl Messages for MessagesService {
                 stream::progress(r.map_err(|e| broken_stream(&e))?)
             })
             .boxed();
-        let responses = broker.messages().consume_stream(&ctx, start, requests).await.map_err(status)?;
+        let dead_letters = broker.queues().sends().clone();
+        let responses =
+            broker.messages().consume_stream(&ctx, start, requests, dead_letters).await.map_err(status)?;
         Ok(Response::new(
             responses.map(|r| r.map(stream::delivered).map_err(messages::end_of_stream)).boxed(),
         ))

@@ -77,8 +77,13 @@ pub(crate) async fn heartbeat(
     };
     let action = match request.epoch {
         LEAVE | STATIC_LEAVE => {
-            let leave =
-                Leave { group, member: member.into(), epoch: 0, comes_back: request.epoch == STATIC_LEAVE };
+            let leave = Leave {
+                group,
+                member: member.into(),
+                epoch: 0,
+                comes_back: request.epoch == STATIC_LEAVE,
+                hold: None,
+            };
             call.broker
                 .groups()
                 .leave_at_any_epoch(&call.ctx, leave)

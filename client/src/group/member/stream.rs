@@ -120,6 +120,7 @@ impl Member {
             rebalance_timeout_ms: ms(c.rebalance_timeout),
             client: c.client.clone(),
             zone: self.client.inner.topology.zone(),
+            ..v1::JoinGroupRequest::default()
         };
         v1::SubscribeRequest { request: Some(Request::Join(join)), leave_on_disconnect: true }
     }

@@ -80,6 +80,7 @@ impl Member {
             member: self.id.clone(),
             epoch,
             comes_back: self.config.instance.is_some(),
+            ..v1::LeaveGroupRequest::default()
         };
         let leave = rpc!(groups.leave_group(request));
         let leave =

@@ -135,11 +135,13 @@ impl World {
                 session_ms: None,
                 rebalance_ms: None,
                 zone: None,
+                resume: None,
             };
             let Answer { answer, .. } = self.c.join(j, self.now);
             answer.unwrap();
         } else if let Some(a) = self.c.assignment(&name(), &MEMBER.into()) {
-            let leave = Leave { group: name(), member: MEMBER.into(), epoch: a.epoch, comes_back: false };
+            let leave =
+                Leave { group: name(), member: MEMBER.into(), epoch: a.epoch, comes_back: false, hold: None };
             self.c.leave(&leave, self.now).answer.unwrap();
         }
     }

@@ -3,7 +3,8 @@
 use tidemill_types::GroupName;
 
 use crate::{
-    Assignment, Coordinator, Effects, Group, GroupError, Join, Member, MemberId, Now, Outcome, Subscription,
+    Assignment, Coordinator, Effects, Group, GroupError, Join, Member, MemberId, Now, Outcome, ResumeKey,
+    Subscription,
     coordinator::Dirty,
     model::Alive,
     settle,
@@ -18,15 +19,19 @@ const MAX_CLIENT: usize = 512;
 pub(super) const TIMEOUTS: std::ops::RangeInclusive<u32> = 100..=3_600_000;
 
 impl Coordinator {
-    /// Adds a member, or begins a new life of one that is there: whatever it had before is given up by that.
+    /// Adds a member, or begins a new life of one that is there: whatever it had before is given up by that. With a known
+    /// [`ResumeKey`], it continues that membership instead.
     ///
     /// # Errors
-    /// In the outcome: `Mode`, `Invalid`, `TooMany`, `MemberInUse`, `InstanceInUse`.
+    /// In the outcome: `Mode`, `Invalid`, `TooMany`, `MemberInUse`, `InstanceInUse`, and for a resumption `UnknownMember` or `Fenced`.
     pub fn join(&mut self, mut join: Join, now: Now) -> Outcome<Assignment> {
         if let Err(e) = self.check_join(&join) {
             return Outcome::refused(e);
         }
         join.zone = join.zone.filter(|_| self.owner_zones.is_some());
+        if let Some(ResumeKey::Known(key)) = join.resume {
+            return self.resume(join, key, now);
+        }
         let (name, id) = (join.group.clone(), join.member.clone());
         let rules = self.settings.rules;
         if let Some(g) = self.groups.get_mut(&name)
@@ -35,6 +40,12 @@ impl Coordinator {
             let same = m.incarnation == join.incarnation;
             // The very same join again: its answer was lost.
             if same && join.incarnation != 0 && join.attempt <= m.attempt && rules.repeated_joins_are_known {
+                if g.held.contains_key(&id) || (join.resume.is_some() && join.attempt < m.attempt) {
+                    return Outcome::refused(GroupError::Fenced {
+                        epoch: m.epoch,
+                        why: "its stream has ended",
+                    });
+                }
                 let alive = Alive {
                     confirm_until: g.alive.get(&id).and_then(|a| a.confirm_until),
                     stream: g.alive.get(&id).and_then(|a| a.stream),
@@ -99,6 +110,9 @@ impl Coordinator {
                 return Err(GroupError::invalid(field, format!("{least} to {most} ms")));
             }
         }
+        if join.resume.is_some_and(|key| key.get() == 0) {
+            return Err(GroupError::invalid("resume_key", "a random number other than 0"));
+        }
         super::zones::check_zone(join.zone.as_deref())?;
         self.check_subscription(&join.subscription)
     }
@@ -141,6 +155,14 @@ fn predecessor(g: &Group, instance: &str, id: &MemberId) -> Result<Option<Member
     }
 }
 
+fn ms(time: std::time::Duration) -> u32 {
+    u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
+}
+
+pub(super) fn session_ms(g: &Group, join: &Join, default: std::time::Duration) -> u32 {
+    join.session_ms.or(g.config.as_ref().and_then(|c| c.session_ms)).unwrap_or(ms(default))
+}
+
 fn enter(
     g: &mut Group,
     join: Join,
@@ -148,20 +170,18 @@ fn enter(
     (session, rebalance): (std::time::Duration, std::time::Duration),
     dirty: &mut Dirty,
 ) {
+    let session_ms = session_ms(g, &join, session);
     let id = join.member;
     g.state.classic = None;
-    let ms = |d: std::time::Duration| u32::try_from(d.as_millis()).unwrap_or(u32::MAX);
-    let config = g.config.clone();
-    let session_ms = join.session_ms.or(config.as_ref().and_then(|c| c.session_ms)).unwrap_or(ms(session));
     let rebalance_ms =
-        join.rebalance_ms.or(config.as_ref().and_then(|c| c.rebalance_ms)).unwrap_or(ms(rebalance));
+        join.rebalance_ms.or(g.config.as_ref().and_then(|c| c.rebalance_ms)).unwrap_or(ms(rebalance));
     // This very epoch is raised by the edit: whatever an earlier life knew is below it.
     let joined_epoch = g.state.epoch + 1;
     let mut m = Member {
         instance: join.instance,
         client: join.client,
         zone: join.zone,
-        incarnation: join.incarnation,
+        incarnation: join.resume.map_or(join.incarnation, ResumeKey::get),
         attempt: join.attempt,
         subscription: join.subscription,
         session_ms,

@@ -1,9 +1,10 @@
 //! A member leaves: what it had is free at once, or waits for its instance.
 
-use crate::{Coordinator, GroupError, Leave, Now, Outcome, settle};
+use super::join::TIMEOUTS;
+use crate::{Coordinator, Group, GroupError, Leave, MemberId, Now, Outcome, coordinator::Dirty, settle};
 
 impl Coordinator {
-    /// Removes a member, or marks a static one as away until its session is over.
+    /// Removes a member, or marks a static one as away until its session is over. With a hold, that happens only if it is not resumed.
     ///
     /// # Errors
     /// In the outcome: `UnknownGroup`, `UnknownMember`, `Fenced`, `Invalid`.
@@ -20,19 +21,34 @@ impl Coordinator {
                 "only for members with an instance id",
             ));
         }
-        let effects = self.edit(&leave.group, now, |g, dirty| {
-            if !leave.comes_back {
-                settle::remove(g, id, dirty);
-                return;
+        if let Some(hold) = &leave.hold {
+            if !TIMEOUTS.contains(&hold.ms) {
+                let (least, most) = TIMEOUTS.into_inner();
+                return Outcome::refused(GroupError::invalid(
+                    "hold_ms",
+                    format!("0, or {least} to {most} ms"),
+                ));
             }
-            if let Some(m) = g.state.members.get_mut(id) {
-                m.away = true;
-                dirty.member(id);
-                for p in std::mem::take(&mut m.revoking).into_keys() {
-                    g.owners.remove(&p);
-                }
+            return Outcome { effects: self.hold(&leave.group, id, hold, now), answer: Ok(()) };
+        }
+        let effects = self.edit(&leave.group, now, |g, dirty| {
+            if leave.comes_back {
+                reserve(g, id, dirty);
+            } else {
+                settle::remove(g, id, dirty);
             }
         });
         Outcome { effects, answer: Ok(()) }
+    }
+}
+
+/// A static member has stopped, and its partitions wait for its instance.
+pub(super) fn reserve(g: &mut Group, id: &MemberId, dirty: &mut Dirty) {
+    if let Some(m) = g.state.members.get_mut(id) {
+        m.away = true;
+        dirty.member(id);
+        for p in std::mem::take(&mut m.revoking).into_keys() {
+            g.owners.remove(&p);
+        }
     }
 }

@@ -81,6 +81,7 @@ impl Coordinator {
                     session_ms: None,
                     rebalance_ms,
                     zone,
+                    resume: None,
                 };
                 self.join(join, now)
             }

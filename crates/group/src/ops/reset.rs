@@ -31,6 +31,7 @@ impl Coordinator {
             for id in &all {
                 settle::remove(g, id, dirty);
             }
+            g.crashes.clear();
         });
         let (g, topics) = self.group_to_write(&name, &r.set, now, &mut effects.records);
         for (p, mut c) in r.set {

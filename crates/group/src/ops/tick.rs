@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::delete::last_records;
-use crate::{Coordinator, Effects, Group, MemberId, Now, log::Record, settle};
+use crate::{Coordinator, Effects, Group, MemberId, Now, log::Record};
 
 impl Coordinator {
     /// A count that grows whenever the members may have changed, or [`Self::next_deadline`] may have moved forward. A heartbeat
@@ -38,7 +38,7 @@ impl Coordinator {
         for (name, ids) in lost {
             effects.merge(self.edit(&name, now, |g, dirty| {
                 for id in &ids {
-                    settle::remove(g, id, dirty);
+                    super::resume::expire(g, id, now, dirty);
                 }
             }));
         }

@@ -45,6 +45,7 @@ pub(crate) fn join(member: &str) -> Join {
         session_ms: None,
         rebalance_ms: None,
         zone: None,
+        resume: None,
     }
 }
 
@@ -123,8 +124,13 @@ impl World {
     }
 
     pub(crate) fn leave(&mut self, a: &Assignment) -> Result<(), GroupError> {
-        let leave =
-            Leave { group: a.group.clone(), member: a.member.clone(), epoch: a.epoch, comes_back: false };
+        let leave = Leave {
+            group: a.group.clone(),
+            member: a.member.clone(),
+            epoch: a.epoch,
+            comes_back: false,
+            hold: None,
+        };
         let outcome = self.c.leave(&leave, self.now);
         self.took(outcome)
     }

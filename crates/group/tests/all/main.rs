@@ -15,6 +15,7 @@ mod offsets;
 mod polls;
 mod random;
 mod reports;
+mod resumption;
 mod streams;
 mod transactions;
 mod zones;

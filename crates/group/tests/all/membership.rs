@@ -101,7 +101,7 @@ fn an_instance_that_comes_back_finds_its_partitions() {
         Err(GroupError::InstanceInUse { member: "a1".into() }),
         "it is alive"
     );
-    let leave = Leave { group: group(), member: id("a1"), epoch: a.epoch, comes_back: true };
+    let leave = Leave { group: group(), member: id("a1"), epoch: a.epoch, comes_back: true, hold: None };
     let outcome = w.c.leave(&leave, w.now);
     w.took(outcome).unwrap();
     assert_eq!(w.now_of("b1").assigned, b.assigned, "they wait for it");
@@ -110,7 +110,7 @@ fn an_instance_that_comes_back_finds_its_partitions() {
     assert_eq!(indexes(&back.assigned), indexes(&a.assigned));
     assert!(matches!(w.commit(Some(("a1", a.epoch)), p(0), 1), Err(GroupError::UnknownMember)));
     // One that does not come back within its session loses them.
-    let leave = Leave { group: group(), member: id("a2"), epoch: back.epoch, comes_back: true };
+    let leave = Leave { group: group(), member: id("a2"), epoch: back.epoch, comes_back: true, hold: None };
     let outcome = w.c.leave(&leave, w.now);
     w.took(outcome).unwrap();
     w.pass(Duration::from_secs(40));

@@ -9,8 +9,8 @@ use std::{
 
 use proptest::prelude::*;
 use tidemill_group::{
-    Assignment, Commit, Coordinator, Declare, GroupError, Heartbeat, Join, Leave, Release, Reset, Settings,
-    Subscription, TopicEntry, Topics,
+    Assignment, Commit, Coordinator, Declare, GroupError, Heartbeat, Hold, Join, Leave, Release, Reset,
+    ResumeKey, Settings, Subscription, TopicEntry, Topics,
     log::{Key, Record},
 };
 use tidemill_types::{Assignor, Claim, GroupConfig, GroupName, PartitionId, TopicId};
@@ -87,6 +87,9 @@ impl Run {
                     instance: (n[2] % 3 == 0).then(|| format!("i{}", n[1] % 2)),
                     subscription,
                     zone: ["a", "b", "c"].get(usize::from(n[4] / 3 % 6)).map(|zone| (*zone).to_owned()),
+                    resume: [ResumeKey::New(1), ResumeKey::Known(1), ResumeKey::Known(2)]
+                        .get(usize::from(n[3] / 3 % 6))
+                        .copied(),
                     ..join(MEMBERS[usize::from(n[1] % 4)])
                 };
                 let r = w.try_join(j);
@@ -115,7 +118,8 @@ impl Run {
             7 => {
                 let Some(a) = self.pick(n[0]) else { return };
                 let comes_back = n[1] % 2 == 0;
-                let leave = Leave { group: a.group, member: a.member, epoch: a.epoch, comes_back };
+                let hold = (n[2] % 3 == 0).then(|| Hold { ms: 1_000 << (n[3] % 8), crashes: Vec::new() });
+                let leave = Leave { group: a.group, member: a.member, epoch: a.epoch, comes_back, hold };
                 let outcome = self.w.c.leave(&leave, self.w.now);
                 drop(self.w.took(outcome));
             }

@@ -35,7 +35,7 @@ use crate::reject::not_found;
 /// 1 ledgers and partitions, 2 configurations of groups, 3 control commands, 4 starts of many recoveries in one command,
 /// 5 key compaction, 6 partitions taken away before a session ends, 7 forced closes, 10 users. Level 11 adds no command,
 /// only formats that brokers write.
-pub const FEATURE_LEVEL: u32 = 18;
+pub const FEATURE_LEVEL: u32 = 19;
 /// Level of a state that was never raised.
 pub(crate) const FIRST_FEATURE_LEVEL: u32 = 2;
 

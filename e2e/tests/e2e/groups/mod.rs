@@ -464,7 +464,7 @@ async fn what_a_coordinator_refuses_is_typed() -> Result<()> {
         ensure!(Instant::now() < end, "the new partitions did not come");
     }
     let leave =
-        v1::LeaveGroupRequest { group: "g".into(), member: "m".into(), epoch: b.epoch, comes_back: false };
+        v1::LeaveGroupRequest { group: "g".into(), member: "m".into(), epoch: b.epoch, ..Default::default() };
     raw.0.leave_group(leave.clone()).await?;
     ensure!(code(raw.0.leave_group(leave).await) == Some(ErrorCode::UnknownMember));
     ensure!(raw.commit("", 0, 3).await? == Ok(None), "empty now: from outside");

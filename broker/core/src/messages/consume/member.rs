@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use tidemill_group::{Assignment, HandlerReport, Heartbeat, Join, Leave};
+use tidemill_group::{Assignment, HandlerReport, Heartbeat, Hold, Join, Leave, ResumeKey};
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::{
     sync::{mpsc, watch},
@@ -34,6 +34,9 @@ pub(super) struct Membership {
     pub(super) generation: u64,
     /// `None` while the member is not in the group.
     pub(super) assignment: Option<Assignment>,
+    /// For a member that can be resumed: its key, and when the coordinator has last responded.
+    pub(super) resume_key: u64,
+    pub(super) confirmed_at: Option<Instant>,
 }
 
 /// What the stream has made of an assignment.
@@ -60,6 +63,17 @@ pub(super) struct MemberLink {
     pub(super) holding: watch::Sender<Held>,
     /// A new value goes with the next heartbeat.
     pub(super) reporting: watch::Sender<Option<HandlerReport>>,
+}
+
+/// Makes `join` begin a new membership that a later stream can resume.
+pub(super) fn begin_resumable(join: &mut Join) {
+    let id = uuid::Uuid::new_v4();
+    let key = id.as_u64_pair().1;
+    join.resume = Some(ResumeKey::New(key));
+    match &join.instance {
+        Some(instance) => join.member = instance.as_str().into(),
+        None => (join.member, join.incarnation) = (id.to_string().into(), key),
+    }
 }
 
 impl Member {
@@ -105,8 +119,21 @@ impl Member {
                 );
             }
             if forward::ends_membership(&error) {
-                self.membership
-                    .send_modify(|m| *m = Membership { generation: m.generation + 1, assignment: None });
+                let is_refused_resumption = matches!(self.join.resume, Some(ResumeKey::Known(_)))
+                    && self.membership.borrow().assignment.is_none()
+                    && error.code() != ErrorCode::FencedMember;
+                if is_refused_resumption {
+                    begin_resumable(&mut self.join);
+                } else if self.join.resume.is_some() {
+                    // Its client may have moved to another stream, and must otherwise do so now.
+                    return RequestError::new(
+                        ErrorCode::NotReady,
+                        format!("the stream's membership has ended: {error}"),
+                    );
+                }
+                self.membership.send_modify(|m| {
+                    *m = Membership { generation: m.generation + 1, ..Membership::default() }
+                });
             } else if !error.code().retryable() || last_response.elapsed() > GIVE_UP {
                 return error;
             }
@@ -139,7 +166,12 @@ impl Member {
                     };
                     (*last_response, awaiting) = (Instant::now(), false);
                     interval = HEARTBEAT.min(Duration::from_millis(assignment.session_ms.into()) / 3);
-                    self.membership.send_if_modified(|m| m.assignment.replace(assignment) != m.assignment);
+                    self.membership.send_if_modified(|m| {
+                        if let Some(key) = self.join.resume {
+                            (m.resume_key, m.confirmed_at) = (key.get(), Some(*last_response));
+                        }
+                        m.assignment.replace(assignment) != m.assignment || m.confirmed_at.is_some()
+                    });
                     continue;
                 }
                 () = sleep_until(sent + RESPONSE_TIMEOUT), if awaiting => return lost("does not respond"),
@@ -159,7 +191,9 @@ impl Member {
     fn request(&mut self) -> MemberRequest {
         let membership = self.membership.borrow();
         let Some(assignment) = &membership.assignment else {
-            return MemberRequest::Join(Join { attempt: membership.generation + 1, ..self.join.clone() });
+            let attempt =
+                if self.join.resume.is_some() { self.join.attempt } else { membership.generation + 1 };
+            return MemberRequest::Join(Join { attempt, ..self.join.clone() });
         };
         let is_new = self.report.has_changed().is_ok_and(|changed| changed);
         let report = if is_new { self.report.borrow_and_update().clone() } else { None };
@@ -176,14 +210,16 @@ impl Member {
         })
     }
 
-    /// Frees the member's partitions now, or reserves them for a static member. If this fails, the coordinator's timeouts apply.
-    pub(super) async fn leave(self) {
+    /// Frees the member's partitions, or reserves them for a static member: now, or after `hold`. If this fails, the coordinator's
+    /// timeouts apply.
+    pub(super) async fn leave(self, hold: Option<Hold>) {
         let Some(a) = self.membership.borrow().assignment.clone() else { return };
         let leave = Leave {
             group: a.group,
             member: a.member,
             epoch: a.epoch,
             comes_back: self.join.instance.is_some(),
+            hold,
         };
         // The stream may have ended because the caller's access has.
         let ctx = self.ctx.elevated().with_deadline(Deadline::within(LEAVE_TIMEOUT));

@@ -23,6 +23,7 @@ use std::{sync::Arc, time::Duration};
 use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
 use tokio::sync::{mpsc, oneshot};
 
+pub use self::stream::DeadLetterWriter;
 use self::{
     member::{Member, MemberLink},
     options::Options,
@@ -91,7 +92,7 @@ async fn run(
         error = reader.run(demands, assignments) => error,
     };
     if let Some(member) = member {
-        member.leave().await;
+        member.leave(None).await;
     }
     error
 }

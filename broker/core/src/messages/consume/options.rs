@@ -174,6 +174,7 @@ fn join(
         session_ms: r.instance.is_none().then_some(SESSION_MS),
         rebalance_ms: Some(REBALANCE_MS),
         zone: None,
+        resume: None,
     }))
 }
 

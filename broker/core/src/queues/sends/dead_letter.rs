@@ -2,27 +2,35 @@
 //!
 //! The broker reads the record itself, because the headers that name its origin count only if a broker has written them.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use tidemill_queue::{Pending, Reason};
 use tidemill_record::HEADER_BYTES;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
 
 use super::Sends;
 use crate::{
     access::{Patience, Permission, Quota, RequestContext, Resource, authorize},
     api::{DeadLetterRequest, Record},
+    deadline::Deadline,
     error::{RequestError, quoted},
+    messages::DeadLetterWriter,
     metadata::Topic,
     metrics::usage::content_bytes,
     names::group_name,
     produce::LengthCheck,
     queues::{
+        calls::requests::CountDeadLetter,
         headers::{self, MAX_ERROR_BYTES, Origin},
         records::{encoded_size, unsigned},
     },
-    routing::with_retry_deadline,
+    routing::{Scoped, with_retry_deadline},
 };
+
+/// How long the response waits for the group's coordinator to count a dead letter.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Sends {
     /// Writes the dead letter of a record, and returns true once it is durable. Returns false if the record no longer exists.
@@ -64,7 +72,7 @@ impl Sends {
             self.messages.check_group_exists(limited, &group).await?;
 
             let partition = source.partition(index)?;
-            let found = self.messages.read_record(limited, &source, partition, offset).await;
+            let found = self.messages.read_record(limited, &group, &source, partition, offset).await;
             let Some((mut record, provenance, _charge)) = found.map_err(name_position)? else {
                 return Ok(false);
             };
@@ -81,8 +89,29 @@ impl Sends {
             ctx.principal.await_turn(&[(Quota::BytesIn, bytes)], Patience::Until(ctx.deadline)).await?;
             // A request with one record fails as a whole if that record does.
             self.messages.publish_with(ctx, &target.name, vec![letter], LengthCheck::Needed).await?;
+            self.count_dead_letter(ctx, &group, &target.name).await;
             Ok(true)
         })
+    }
+
+    /// Reports a dead letter to the group's coordinator. A failure is only logged, because the client would write another copy.
+    async fn count_dead_letter(&self, ctx: &RequestContext, group: &GroupName, topic: &str) {
+        let timeout = ctx.deadline.remaining().map_or(COUNT_TIMEOUT, |left| COUNT_TIMEOUT.min(left / 2));
+        let ctx = ctx.elevated().with_deadline(Deadline::within(timeout));
+        let request = || Scoped((), CountDeadLetter { group: group.clone(), topic: topic.to_owned() });
+        if let Err(error) = self.calls.call_responsible(&ctx, request).await {
+            tracing::debug!(%group, topic, %error, "cannot count a dead letter");
+        }
+    }
+}
+
+impl DeadLetterWriter for Sends {
+    fn write<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: &'a DeadLetterRequest,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        self.publish_dead_letter(ctx, request)
     }
 }
 

@@ -3,8 +3,8 @@
 use tidemill_broker_core::{
     RequestError,
     api::{
-        ConsumeProgress, ConsumeStreamStart, Delivered, PartitionAction, PartitionAssignment,
-        PartitionDelivery, PartitionUpdate,
+        ConsumeProgress, ConsumeStreamStart, Delivered, FailedRecord, PartitionAction, PartitionAssignment,
+        PartitionDelivery, PartitionUpdate, RecordVerdict, ResumedAssignment, Resumption,
     },
 };
 use tidemill_proto::v1;
@@ -27,7 +27,21 @@ pub(crate) fn start(given: Option<v1::ConsumeStreamStart>) -> Result<ConsumeStre
         partitions: start.partitions,
         until_end: start.until_end,
         ends: positions(start.ends),
+        resumption: start.resumption.map(resumption),
+        dead_letter_topic: optional(start.dead_letter_topic),
     })
+}
+
+fn resumption(given: v1::Resumption) -> Resumption {
+    let assignment = |a: v1::ResumedAssignment| ResumedAssignment {
+        id: a.id,
+        grant: a.grant.into(),
+        processed: Offset(a.processed),
+        received: Offset(a.received),
+        revoked: a.revoked,
+    };
+    let assignments = given.assignments.into_iter().map(assignment).collect();
+    Resumption { token: given.token.into(), stream: given.stream, assignments }
 }
 
 /// Any request, once the start was taken out of the first.
@@ -59,12 +73,23 @@ fn update(i: usize, given: v1::PartitionUpdate) -> Result<PartitionUpdate, Reque
         error: given.error,
         failing: given.failing,
         action,
+        succeeded: given.succeeded,
+        failed: given.failed.map(|f| FailedRecord {
+            offset: Offset(f.offset),
+            calls: f.calls,
+            exhausted: f.exhausted,
+        }),
     })
 }
 
 pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
     let committed =
         |(assignment, offset): (u64, Offset)| v1::AssignmentOffset { assignment, offset: offset.0 };
+    let verdict = |v: RecordVerdict| v1::RecordVerdict {
+        assignment: v.assignment,
+        offset: v.offset.0,
+        give_up: v.give_up,
+    };
     v1::ConsumeStreamResponse {
         assigned: d.assigned.into_iter().map(assignment).collect(),
         deliveries: d.deliveries.into_iter().map(delivery).collect(),
@@ -72,6 +97,11 @@ pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
         revoked: d.revoked,
         lost: d.lost,
         failures: failures(d.failures),
+        resumable: d.resumable,
+        resume_token: d.resume_token.into(),
+        confirmed: d.confirmed,
+        released: d.released,
+        verdicts: d.verdicts.into_iter().map(verdict).collect(),
     }
 }
 
@@ -83,6 +113,7 @@ fn assignment(a: PartitionAssignment) -> v1::PartitionAssignment {
         offset: a.offset.0,
         end: a.end.map(|end| end.0),
         recreated: a.recreated,
+        grant: a.grant.into(),
     }
 }
 
@@ -95,5 +126,6 @@ fn delivery(d: PartitionDelivery) -> v1::PartitionDelivery {
         gap: d.gap.map(fetch::gap),
         batches: d.batches.into_iter().map(fetch::batch).collect(),
         records: d.records.into_iter().map(record::to_proto).collect(),
+        isolated: d.isolated,
     }
 }

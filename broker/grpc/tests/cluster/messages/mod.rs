@@ -14,6 +14,7 @@ mod publish;
 mod publisher;
 mod rebalance;
 mod renewal;
+mod resumption;
 mod retries;
 mod session;
 mod streams;

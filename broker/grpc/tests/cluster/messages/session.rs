@@ -77,6 +77,13 @@ impl Session {
         self.seen.committed.extend(response.committed);
         self.seen.revoked.extend(response.revoked);
         self.seen.lost.extend(response.lost);
+        self.seen.released.extend(response.released);
+        self.seen.verdicts.extend(response.verdicts);
+        self.seen.resumable |= response.resumable;
+        self.seen.confirmed |= response.confirmed;
+        if !response.resume_token.is_empty() {
+            self.seen.resume_token = response.resume_token;
+        }
         Ok(true)
     }
 

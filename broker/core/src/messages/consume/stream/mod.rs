@@ -1,9 +1,11 @@
 //! Consuming with independent partitions. The client reports its progress on the stream, and the broker commits it.
 //!
-//! `assignments`, `slot` and `schedule` are pure state machines, and `task` does their I/O.
+//! `assignments`, `outage`, `slot` and `schedule` are pure state machines, and `task` does their I/O.
 
 mod assignments;
 mod options;
+mod outage;
+mod resumption;
 mod schedule;
 mod slot;
 mod task;
@@ -15,14 +17,14 @@ use tidemill_types::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use self::{options::StreamOptions, task::StreamTask};
+use self::{options::StreamOptions, resumption::Resumed, task::StreamTask};
 use super::{
     START_WAIT, demand,
     member::{Member, MemberLink},
 };
 use crate::{
     access::RequestContext,
-    api::{ConsumeProgress, ConsumeStreamStart, Delivered},
+    api::{ConsumeProgress, ConsumeStreamStart, DeadLetterRequest, Delivered},
     deadline::Deadline,
     error::RequestError,
     messages::{Messages, commit::commit_once, token::Token},
@@ -41,15 +43,42 @@ type Responses = BoxStream<'static, Result<Delivered, RequestError>>;
 /// The front's request for the next response.
 type Demand = oneshot::Sender<Delivered>;
 
+/// What a stream's task begins with.
+struct Terms {
+    options: StreamOptions,
+    resumed: Option<Resumed>,
+    dead_letters: Arc<dyn DeadLetterWriter>,
+}
+
 /// The client's side of a stream's task.
 struct Connection {
     requests: Requests,
     demands: mpsc::Receiver<Demand>,
 }
 
+/// Why a stream ends.
+enum End {
+    /// The client has closed its side, or everything is read.
+    Closed,
+    /// The client has cancelled the stream, or its connection has closed.
+    Disconnected,
+    Failed(RequestError),
+}
+
+/// Writes a group's dead letters. It is a trait because the queues, which own that format, are built on this module.
+pub trait DeadLetterWriter: Send + Sync {
+    /// Returns true once the dead letter is durable, and false if the record no longer exists. It MUST check the caller's grants.
+    fn write<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: &'a DeadLetterRequest,
+    ) -> BoxFuture<'a, Result<bool, RequestError>>;
+}
+
 impl Messages {
     /// Like [`Self::consume`], but each partition has its own position and its own share of the window, which `requests` advance.
-    /// When they end, the stream commits, leaves its group and ends without an error. Its first response is empty.
+    /// When they end, the stream commits, leaves its group and ends without an error. Its first response only says whether it is
+    /// resumable. If so, a member with unfinished work outlives any other end for a while.
     ///
     /// # Errors
     /// As [`Self::consume`].
@@ -58,17 +87,19 @@ impl Messages {
         ctx: &'a RequestContext,
         start: ConsumeStreamStart,
         requests: Requests,
+        dead_letters: Arc<dyn DeadLetterWriter>,
     ) -> BoxFuture<'a, Result<Responses, RequestError>> {
         Box::pin(async move {
-            let options = StreamOptions::new(self, &with_retry_deadline(ctx), start).await?;
+            let (options, resumed) = StreamOptions::new(self, &with_retry_deadline(ctx), start).await?;
+            let first = Delivered { resumable: options.is_resumable, ..Delivered::default() };
             let (asking, demands) = mpsc::channel(1);
             let (started, has_started) = oneshot::channel();
             let connection = Connection { requests, demands };
-            let task = self.streams.spawn(run(self.clone(), ctx.clone(), options, connection, started));
+            let terms = Terms { options, resumed, dead_letters };
+            let task = self.streams.spawn(run(self.clone(), ctx.clone(), terms, connection, started));
             // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
             let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
-            let first = futures::stream::iter([Ok(Delivered::default())]);
-            Ok(first.chain(demand::responses(asking, task)).boxed())
+            Ok(futures::stream::iter([Ok(first)]).chain(demand::responses(asking, task)).boxed())
         })
     }
 
@@ -86,25 +117,30 @@ impl Messages {
 async fn run(
     messages: Arc<Messages>,
     ctx: RequestContext,
-    options: StreamOptions,
+    terms: Terms,
     connection: Connection,
     started: oneshot::Sender<()>,
 ) -> Result<(), RequestError> {
     let (deadline, ctx) = (ctx.deadline, ctx.with_deadline(Deadline::NONE));
     let (mut member, MemberLink { assignments, holding, reporting }) =
-        Member::link(&messages, &ctx, options.consume.join.as_ref());
+        Member::link(&messages, &ctx, terms.options.consume.join.as_ref());
     let mut task =
-        Box::new(StreamTask::new(messages.clone(), ctx.clone(), options, holding, reporting, started));
-    let end = {
+        Box::new(StreamTask::new(messages.clone(), ctx.clone(), terms, holding, reporting, started));
+    let (end, hold) = {
         let mut membership = stay_member(member.as_mut()).boxed().fuse();
         let end = tokio::select! {
             biased;
-            () = deadline.wait() => Err(RequestError::deadline()),
-            error = ctx.principal.ended() => Err(error),
-            error = &mut membership => Err(error),
-            end = task.run(connection, assignments) => end,
+            () = deadline.wait() => End::Failed(RequestError::deadline()),
+            error = ctx.principal.ended() => End::Failed(error),
+            error = &mut membership => End::Failed(error),
+            end = task.run(connection, assignments) => end.unwrap_or_else(End::Failed),
         };
-        let last = task.last_commit();
+        let (last, hold, is_busy) = (task.last_commit(), task.hold(&end), task.is_busy());
+        let end = match end {
+            End::Closed => Ok(()),
+            End::Disconnected => Err(demand::closed()),
+            End::Failed(error) => Err(error),
+        };
         // Its memory and its fetches are no longer needed.
         drop(task);
         let patience = if end.is_ok() { CLOSE_COMMIT } else { ERROR_COMMIT };
@@ -121,10 +157,12 @@ async fn run(
         if let Err(error) = &committed {
             tracing::debug!(%error, "cannot commit the last progress of a stream");
         }
-        end.and(committed)
+        // An idle member leaves at once.
+        let hold = if is_busy || committed.is_err() { hold } else { None };
+        (end.and(committed), hold)
     };
     if let Some(member) = member {
-        member.leave().await;
+        member.leave(hold).await;
     }
     end
 }

@@ -5,9 +5,11 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_group::RESUMPTION_LEVEL;
 use tidemill_record::Compression;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
+use super::resumption::{self, Resumed};
 use crate::{
     access::RequestContext,
     api::{ConsumeRequest, ConsumeStreamStart},
@@ -21,6 +23,7 @@ use crate::{
             selection::renamed,
         },
     },
+    names::user_topic_name,
 };
 
 const DEFAULT_WINDOW: u32 = 16 << 20;
@@ -37,28 +40,41 @@ pub(super) struct StreamOptions {
     pub(super) until_end: bool,
     /// The ends that the client has given.
     pub(super) ends: BTreeMap<PartitionId, Offset>,
+    pub(super) is_resumable: bool,
+    /// Only a resumable stream has one.
+    pub(super) dead_letter_topic: Option<String>,
 }
 
 impl StreamOptions {
+    /// For a resumable stream, it also returns what that takes over.
     pub(super) async fn new(
         messages: &Arc<Messages>,
         ctx: &RequestContext,
         start: ConsumeStreamStart,
-    ) -> Result<Self, RequestError> {
+    ) -> Result<(Self, Option<Resumed>), RequestError> {
         let window = start.window_bytes.unwrap_or(DEFAULT_WINDOW);
         if !(MIN_WINDOW..=MAX_WINDOW).contains(&window) {
             let allowed = format!("{MIN_WINDOW} to {MAX_WINDOW}, or 0 for the default");
             return Err(RequestError::invalid("window_bytes", window, &allowed));
         }
         check_combination(&start)?;
-        let ConsumeStreamStart { consume, batch_codecs: codecs, partitions, until_end, ends, .. } = start;
+        let ConsumeStreamStart {
+            consume,
+            batch_codecs: codecs,
+            partitions,
+            until_end,
+            ends,
+            resumption,
+            dead_letter_topic,
+            ..
+        } = start;
         let request = ConsumeRequest {
             max_records: None,
             max_uncommitted_bytes: None,
             max_uncommitted_records: None,
             ..consume
         };
-        let consume = Options::new(messages, ctx, request).await?;
+        let mut consume = Options::new(messages, ctx, request).await?;
         let topics = consume.selection.topics(&messages.metadata, ctx);
         let ends = partition_offsets("ends", &ends, &consume.selection, &topics)?;
         if let Some(topic) = topics.first() {
@@ -66,7 +82,22 @@ impl StreamOptions {
                 topic.partition(*index).map_err(|e| renamed(e, &format!("partitions[{i}]")))?;
             }
         }
-        Ok(Self { consume, window, codecs, partitions: partitions.into_iter().collect(), until_end, ends })
+        if let Some(name) = &dead_letter_topic {
+            user_topic_name("dead_letter_topic", name).map_err(|e| renamed(e, "dead_letter_topic"))?;
+        }
+        let mut resumed = None;
+        if let Some((given, join)) = resumption.zip(consume.join.as_mut()) {
+            // A client has a token only from a cluster that has the level, even if this broker cannot ask the quorum now.
+            if !given.token.is_empty() || messages.metadata.is_known_to_have(ctx, RESUMPTION_LEVEL).await {
+                resumed = Some(resumption::accept(given, join)?);
+            }
+        }
+        let (partitions, is_resumable) = (partitions.into_iter().collect(), resumed.is_some());
+        let dead_letter_topic = if is_resumable { dead_letter_topic } else { None };
+        Ok((
+            Self { consume, window, codecs, partitions, until_end, ends, is_resumable, dead_letter_topic },
+            resumed,
+        ))
     }
 
     /// Leaves out the partitions that the client has not asked for.
@@ -93,6 +124,8 @@ fn check_combination(start: &ConsumeStreamStart) -> Result<(), RequestError> {
         ("until_end", "a group's stream has no end", "false when group is set")
     } else if !ends.is_empty() && !until_end {
         ("ends", "until_end is not set", "no ends without until_end")
+    } else if start.resumption.is_some() && !has_group {
+        ("resumption", "only a group's member can be resumed", "no resumption without a group")
     } else {
         return Ok(());
     };

@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use tidemill_types::{HandlerFailures, Offset};
 use tokio::time::Instant;
 
+use super::outage::Attempts;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// The client has not been told about it.
@@ -21,6 +23,14 @@ pub(super) enum Phase {
 pub(super) enum Hold {
     Paused,
     BackingOff,
+}
+
+/// How far the dead letter of a record that ends the client's process has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SetAside {
+    Due,
+    Writing,
+    Written,
 }
 
 #[derive(Debug)]
@@ -47,6 +57,12 @@ pub(super) struct Slot {
     pub(super) served: u64,
     /// The failures since it last advanced, and the time of the first.
     pub(super) failures: Option<(Instant, HandlerFailures)>,
+    /// The failures of the record that has failed last.
+    pub(super) attempts: Option<Attempts>,
+    /// The record that the client has while it has no other in any partition.
+    pub(super) isolated: Option<Offset>,
+    /// A record that the client must not get.
+    pub(super) set_aside: Option<(Offset, SetAside)>,
     /// The bytes that become free once everything before each offset is processed, in order.
     unprocessed: VecDeque<(Offset, usize)>,
     /// Their sum.
@@ -70,6 +86,9 @@ impl Slot {
             is_behind: false,
             served: 0,
             failures: None,
+            attempts: None,
+            isolated: None,
+            set_aside: None,
             unprocessed: VecDeque::new(),
             bytes: 0,
         }
@@ -84,10 +103,16 @@ impl Slot {
         self.end.is_some_and(|end| self.next >= end)
     }
 
+    /// Whether the client has records of it from this stream that it has neither processed nor dropped.
+    pub(super) fn has_unprocessed(&self) -> bool {
+        self.phase != Phase::Ending && self.next > self.processed
+    }
+
     /// Whether it may get a delivery while it holds less than `share`.
     pub(super) fn takes(&self, share: usize) -> bool {
         self.phase == Phase::Active
             && self.hold.is_none()
+            && self.set_aside.is_none_or(|(_, state)| state == SetAside::Written)
             && !self.is_at_end()
             && self.bytes < share
             && (!self.is_probing || self.next == self.processed)
@@ -111,6 +136,8 @@ impl Slot {
         // After a rewind, the client can still finish a record that it had received before.
         (self.processed, self.next) = (offset, self.next.max(offset));
         (self.is_probing, self.failures) = (false, None);
+        self.isolated.take_if(|record| *record < offset);
+        self.set_aside.take_if(|(record, _)| *record < offset);
         let done = self.unprocessed.partition_point(|(end, _)| *end <= offset);
         self.bytes -= self.unprocessed.drain(..done).map(|(_, bytes)| bytes).sum::<usize>();
         true
@@ -122,6 +149,7 @@ impl Slot {
         self.is_probing |= hold == Hold::BackingOff;
         (self.next, self.hold) = (self.processed, Some(hold));
         self.rewinds += 1;
+        self.isolated = None;
         self.free();
     }
 

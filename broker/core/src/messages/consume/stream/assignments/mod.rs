@@ -4,9 +4,11 @@
 //! A revoked partition stays [held](Assignments::held) until all progress that the client has reported for it is durable, so its
 //! next member repeats nothing that was processed.
 
+mod isolate;
 #[cfg(test)]
 mod random;
 mod report;
+mod resume;
 #[cfg(test)]
 mod tests;
 mod update;
@@ -19,8 +21,13 @@ use std::{
 use tidemill_types::{HandlerFailures, Offset, PartitionId};
 use tokio::time::Instant;
 
-use super::slot::{Phase, Slot};
-use crate::messages::consume::positions::Grant;
+pub(super) use self::isolate::FATAL_CRASHES;
+use self::isolate::Isolation;
+use super::{
+    outage::Outage,
+    slot::{Phase, Slot},
+};
+use crate::{api::RecordVerdict, messages::consume::positions::Grant};
 
 /// Progress is committed after this time, together with all that has followed it.
 const COMMIT_DELAY: Duration = Duration::from_millis(100);
@@ -54,6 +61,9 @@ pub(super) struct Assignments {
     commit_at: Option<Instant>,
     /// All failures since the member joined.
     failures: Option<HandlerFailures>,
+    /// `None` unless the stream is resumable.
+    outage: Option<Outage>,
+    isolation: Isolation,
     pub(super) changes: Changes,
 }
 
@@ -78,6 +88,9 @@ pub(super) struct Notices {
     pub(super) committed: BTreeMap<u64, Offset>,
     pub(super) revoked: Vec<u64>,
     pub(super) lost: Vec<u64>,
+    pub(super) released: Vec<u64>,
+    /// The latest for each assignment.
+    pub(super) verdicts: BTreeMap<u64, RecordVerdict>,
 }
 
 /// The progress of one assignment.
@@ -114,6 +127,8 @@ impl Assignments {
             notices: Notices::default(),
             commit_at: None,
             failures: None,
+            outage: None,
+            isolation: Isolation::Off,
             changes: Changes::default(),
         }
     }
@@ -149,8 +164,14 @@ impl Assignments {
         }
     }
 
-    /// Ends the revoked assignments whose time has run out.
+    /// Whether every assignment has ended, and the client needs to present none to its next stream.
+    pub(super) fn is_handed_over(&self) -> bool {
+        self.slots.is_empty() && self.notices.released.is_empty()
+    }
+
+    /// Ends the revoked assignments whose time has run out, and likewise an isolation.
     pub(super) fn expire(&mut self, now: Instant) {
+        self.end_isolation(now);
         for (partition, _) in self.select(|slot| matches!(slot.phase, Phase::Revoked(Some(at)) if at <= now))
         {
             self.notices.lost.extend(self.slots.get(&partition).map(|slot| slot.id));
@@ -195,6 +216,8 @@ impl Assignments {
         self.bytes -= slot.bytes();
         if matches!(slot.phase, Phase::Active | Phase::Revoked(_)) {
             self.notices.lost.push(slot.id);
+        } else if slot.phase == Phase::Ending && self.outage.is_some() {
+            self.notices.released.push(slot.id);
         }
         self.changes.held = true;
         self.changes.report |= slot.failures.is_some() || slot.hold.is_some();
@@ -271,10 +294,13 @@ impl Assignments {
         slot.takes(self.share() - self.share() / 4)
     }
 
-    /// How many bytes a partition may get at `offset`: 0 while the window is full, and `None` if the partition itself takes none.
+    /// How many bytes a partition may get at `offset`: 0 while the window is full or a record is isolated, and `None` if the partition itself takes none.
     pub(super) fn room(&self, partition: PartitionId, offset: Offset) -> Option<usize> {
         let slot =
             self.slots.get(&partition).filter(|slot| slot.next == offset && slot.takes(self.share()))?;
+        if self.awaits_isolated() {
+            return Some(0);
+        }
         let room = self.free_bytes().min(self.share() - slot.bytes());
         Some(if slot.is_probing { room.min(PROBE_BYTES) } else { room })
     }

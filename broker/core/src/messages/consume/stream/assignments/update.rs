@@ -5,12 +5,19 @@ use tokio::time::Instant;
 
 use super::{Assignments, COMMIT_DELAY};
 use crate::{
-    api::{PartitionAction, PartitionUpdate},
+    api::{PartitionAction, PartitionUpdate, RecordVerdict},
     error::RequestError,
     messages::consume::stream::slot::{Hold, Phase},
 };
 
 impl Assignments {
+    /// A call has succeeded. Call it before the updates of the same request, which do not say in which order things happened.
+    pub(in crate::messages::consume::stream) fn succeeded(&mut self) {
+        if let Some(outage) = &mut self.outage {
+            outage.succeeded();
+        }
+    }
+
     /// Applies the update with the index `i` of its request. `now_ms` is the time for its failures.
     pub(in crate::messages::consume::stream) fn update(
         &mut self,
@@ -54,6 +61,13 @@ impl Assignments {
                 slot.failures.get_or_insert((now, HandlerFailures::default())).1.merge(failures.clone());
             }
             self.failures.get_or_insert_default().merge(failures);
+        }
+        if let Some((outage, record)) = self.outage.as_mut().zip(update.failed) {
+            let give_up = outage.failed(partition, &mut slot.attempts, record, now);
+            if record.exhausted {
+                let verdict = RecordVerdict { assignment: slot.id, offset: record.offset, give_up };
+                self.notices.verdicts.insert(slot.id, verdict);
+            }
         }
         match update.action {
             Some(PartitionAction::Pause) => slot.rewind(Hold::Paused),

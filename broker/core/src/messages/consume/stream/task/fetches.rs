@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::{AbortHandle, Abortable};
-use tidemill_group::Assignment;
+use tidemill_group::{Assignment, Crashes};
 use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
@@ -70,8 +70,15 @@ impl StreamTask {
     pub(super) fn on_started(&mut self, generation: u64, starts: Vec<Start>) {
         self.is_starting = false;
         if generation == self.membership.generation && !starts.is_empty() {
+            let known =
+                self.membership.assignment.as_ref().filter(|_| self.options.dead_letter_topic.is_some());
+            let crashes: BTreeMap<PartitionId, &Crashes> =
+                known.iter().flat_map(|a| &a.crashes).map(|c| (c.partition, c)).collect();
             for (grant, offset, end) in starts {
                 self.assignments.start(grant, offset, end);
+                if let Some(crashes) = crashes.get(&grant.0) {
+                    self.assignments.suspect(crashes);
+                }
             }
             self.find_starts();
         }
@@ -115,7 +122,12 @@ impl StreamTask {
         let free = u32::try_from(self.assignments.free_bytes()).unwrap_or(u32::MAX);
         let usual = FetchTerms::new(self.options.consume.isolation);
         let terms = FetchTerms {
-            stored_codecs: self.options.codecs.clone(),
+            group: self.options.consume.join.as_ref().map(|join| join.group.clone()),
+            stored_codecs: if self.assignments.is_isolating() {
+                Vec::new()
+            } else {
+                self.options.codecs.clone()
+            },
             max_bytes: free.clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES),
             // A partition is fetched only while it has room for this much.
             partition_bytes: MAX_PARTITION_BYTES.min(self.options.window / 16),

@@ -1,8 +1,10 @@
 //! The event loop of one stream.
 
 mod commits;
+mod dead_letters;
 mod fetches;
 mod respond;
+mod resumable;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,11 +26,11 @@ use tokio::{
 
 use self::fetches::{Start, Undelivered};
 use super::{
-    Connection, Demand,
+    Connection, DeadLetterWriter, Demand, End, Terms,
     assignments::{Assignments, Uncommitted},
     options::StreamOptions,
+    outage::Failing,
     schedule::{FetchLane, FetchSchedule},
-    slot::Phase,
 };
 use crate::{
     access::RequestContext,
@@ -39,7 +41,7 @@ use crate::{
         Messages,
         consume::{
             MAX_PARTITIONS, TICK,
-            demand::{check_stall, closed},
+            demand::check_stall,
             failures::Failures,
             fetch::{Fetched, Wanted},
             member::{Held, Membership},
@@ -61,12 +63,15 @@ enum Event {
     Replaced,
     /// Each offset with its error, if it has one.
     Committed(Vec<(Uncommitted, Option<RequestError>)>),
+    /// The assignment whose record it was for, and the result.
+    DeadLetter(u64, Result<(), RequestError>),
 }
 
 pub(super) struct StreamTask {
     messages: Arc<Messages>,
     ctx: RequestContext,
     options: Arc<StreamOptions>,
+    dead_letters: Arc<dyn DeadLetterWriter>,
     assignments: Assignments,
     topics: FollowedTopics,
     membership: Membership,
@@ -84,6 +89,8 @@ pub(super) struct StreamTask {
     /// The memory of the latest response.
     sent: Vec<Arc<Charge>>,
     sent_at: Instant,
+    /// The key and the failures in the client's resume token.
+    sent_token: Option<(u64, Failing)>,
 
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     schedule: FetchSchedule,
@@ -105,13 +112,16 @@ impl StreamTask {
     pub(super) fn new(
         messages: Arc<Messages>,
         ctx: RequestContext,
-        options: StreamOptions,
+        Terms { options, resumed, dead_letters }: Terms,
         holding: watch::Sender<Held>,
         reporting: watch::Sender<Option<HandlerReport>>,
         started: oneshot::Sender<()>,
     ) -> Self {
         let revoke_timeout = options.consume.join.is_some().then_some(options.consume.revoke_timeout);
         let mut assignments = Assignments::new(options.window as usize, revoke_timeout);
+        if let Some(resumed) = resumed {
+            assignments.resume(resumed, Instant::now());
+        }
         if options.until_end {
             assignments.assign(
                 &options.chosen(all_partitions(&options.consume.initial)),
@@ -124,6 +134,7 @@ impl StreamTask {
             messages,
             ctx,
             options: Arc::new(options),
+            dead_letters,
             assignments,
             membership: Membership::default(),
             holding,
@@ -135,6 +146,7 @@ impl StreamTask {
             undelivered: Vec::new(),
             sent: Vec::new(),
             sent_at: Instant::now(),
+            sent_token: None,
             events: FuturesUnordered::new(),
             schedule: FetchSchedule::default(),
             fetching: BTreeMap::new(),
@@ -152,7 +164,7 @@ impl StreamTask {
         &mut self,
         Connection { mut requests, mut demands }: Connection,
         mut memberships: watch::Receiver<Membership>,
-    ) -> Result<(), RequestError> {
+    ) -> Result<End, RequestError> {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut stopping = Box::pin(self.messages.streams_stopping.clone().cancelled_owned());
@@ -172,32 +184,45 @@ impl StreamTask {
                 _ = tick.tick() => self.on_tick()?,
                 () = sleep_until(wake_at.unwrap_or(self.sent_at)), if wake_at.is_some() => {}
                 Some(event) = self.events.next() => self.on_event(event)?,
-                request = requests.next() => {
-                    let Some(request) = request else { return Ok(()) };
-                    self.on_request(&request?)?;
-                }
+                request = requests.next(), if !self.is_resuming() => match request {
+                    Some(Ok(request)) => self.on_request(&request)?,
+                    // The front reports a broken connection like this.
+                    Some(Err(error)) if error.code() == ErrorCode::NotReady => return Ok(End::Disconnected),
+                    Some(Err(error)) => return Err(error),
+                    None => return Ok(self.end_of_requests(&mut demands).await),
+                },
                 demand = demands.recv() => {
                     self.sent.clear();
-                    self.demand = Some(demand.ok_or_else(closed)?);
+                    let Some(demand) = demand else { return Ok(End::Disconnected) };
+                    self.demand = Some(demand);
                 }
             }
             self.hand_over()?;
+            if self.is_resuming() {
+                continue;
+            }
             self.start_commit();
             self.report_held();
             self.respond()?;
             if self.options.until_end && self.assignments.is_complete() {
-                return Ok(());
+                return Ok(End::Closed);
             }
             self.start_fetches();
         }
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        let commit_at = self.assignments.commit_at().filter(|_| !self.is_committing);
+        let commit_at = self.assignments.commit_at().filter(|_| !self.is_committing && !self.is_resuming());
         [commit_at, self.schedule.restart_at, self.stop_at].into_iter().flatten().min()
     }
 
     fn on_membership(&mut self, membership: Membership) -> Result<(), RequestError> {
+        if (membership.generation, &membership.assignment)
+            == (self.membership.generation, &self.membership.assignment)
+        {
+            self.membership.confirmed_at = membership.confirmed_at;
+            return Ok(());
+        }
         if membership.generation != self.membership.generation {
             self.assignments.leave(Instant::now());
         }
@@ -226,6 +251,9 @@ impl StreamTask {
     fn on_request(&mut self, request: &ConsumeProgress) -> Result<(), RequestError> {
         RequestError::check_count("updates", request.updates.len(), 0, MAX_PARTITIONS)?;
         let (now, now_ms) = (Instant::now(), self.messages.node.now_ms());
+        if request.updates.iter().any(|update| update.succeeded) {
+            self.assignments.succeeded();
+        }
         for (i, update) in request.updates.iter().enumerate() {
             self.assignments.update(i, update, now, now_ms)?;
         }
@@ -243,6 +271,7 @@ impl StreamTask {
             Event::Fetched(lane, wanted, fetched) => self.on_fetched(&lane, &wanted, fetched?),
             Event::Replaced => {}
             Event::Committed(results) => self.on_committed(results)?,
+            Event::DeadLetter(assignment, written) => self.on_dead_letter(assignment, written),
         }
         Ok(())
     }
@@ -254,6 +283,7 @@ impl StreamTask {
         self.follow_topics()?;
         self.assignments.expire(now);
         self.find_starts();
+        self.start_dead_letters();
         if self.options.consume.report_failures {
             self.failures.retain(|id| {
                 self.assignments.slot(id).is_some_and(|slot| self.assignments.wants_fetch(slot))
@@ -311,8 +341,7 @@ impl StreamTask {
         let (now, has_advanced) = (Instant::now(), std::mem::take(&mut self.assignments.changes.progress));
         if let Some(stop_at) = self.stop_at {
             self.assignments.hand_over(true);
-            let is_awaited = self.assignments.slots().any(|(_, slot)| slot.phase != Phase::Ending);
-            if !is_awaited || now >= stop_at || self.options.consume.join.is_none() {
+            if self.assignments.is_handed_over() || now >= stop_at || self.options.consume.join.is_none() {
                 return Err(RequestError::stopping());
             }
         } else if let Some(renewal) = &mut self.renewal {
@@ -322,7 +351,7 @@ impl StreamTask {
             // If a handler takes too long, the partitions that were released are read again until the next attempt.
             renewal.alternate(now);
             self.assignments.hand_over(renewal.is_pausing());
-            if renewal.is_pausing() && self.assignments.slots().next().is_none() {
+            if renewal.is_pausing() && self.assignments.is_handed_over() {
                 return Err(RequestError::connection_renewed());
             }
         }

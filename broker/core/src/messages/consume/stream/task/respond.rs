@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
@@ -12,7 +13,7 @@ use crate::{
     messages::consume::{
         RESPONSE_BYTES,
         chunk::{Chunk, RECORD_OVERHEAD, Room, Stop, counted_size},
-        stream::assignments::Notices,
+        stream::{assignments::Notices, resumption::encode},
     },
 };
 
@@ -27,17 +28,24 @@ impl StreamTask {
         }
         let notices = self.assignments.take_notices();
         let deliveries = self.take_deliveries()?;
-        if notices == Notices::default() && deliveries.is_empty() && !self.failures.has_reports() {
+        let (resume_token, confirmed) = (self.take_token()?, self.take_confirmation());
+        let has_news = confirmed || !resume_token.is_empty() || self.failures.has_reports();
+        if notices == Notices::default() && deliveries.is_empty() && !has_news {
             return Ok(());
         }
-        let Notices { assigned, committed, revoked, lost } = notices;
+        let Notices { assigned, committed, revoked, lost, released, verdicts } = notices;
         let response = Delivered {
-            assigned: assigned.into_iter().map(|new| self.announcement(new)).collect(),
+            assigned: assigned.into_iter().map(|new| self.announcement(new)).collect::<Result<_, _>>()?,
             deliveries,
             committed: committed.into_iter().collect(),
             revoked,
             lost,
             failures: self.failures.take_named(&self.messages.metadata),
+            resumable: false,
+            resume_token,
+            confirmed,
+            released,
+            verdicts: verdicts.into_values().collect(),
         };
         self.sent_at = Instant::now();
         if let Some(demand) = self.demand.take() {
@@ -50,13 +58,17 @@ impl StreamTask {
     fn announcement(
         &mut self,
         (id, partition, offset, end): (u64, PartitionId, Offset, Option<Offset>),
-    ) -> PartitionAssignment {
+    ) -> Result<PartitionAssignment, RequestError> {
         let metadata = &self.messages.metadata;
         // Only a topic that was purged a moment ago has no name, and its assignment is lost next.
         let topic = metadata.topic_name_of(partition.topic).unwrap_or_default();
         let recreated = !topic.is_empty()
             && self.topics.is_recreated(metadata, &Arc::from(topic.as_str()), partition.topic);
-        PartitionAssignment { id, topic, partition: partition.index, offset, end, recreated }
+        let grant = match self.assignments.slot(partition) {
+            Some(slot) if self.options.is_resumable => encode(&(partition, slot.epoch))?,
+            _ => Bytes::new(),
+        };
+        Ok(PartitionAssignment { id, topic, partition: partition.index, offset, end, recreated, grant })
     }
 
     /// Serves the partitions that hold the least first. It keeps fetched records only for partitions that have room of their own.
@@ -74,6 +86,12 @@ impl StreamTask {
                 self.assignments.set_behind(id, true);
                 continue;
             };
+            let isolated = self.assignments.is_isolating();
+            if isolated && next.chunk.stored_bytes() > 0 {
+                // It is fetched again as records.
+                self.assignments.set_behind(id, true);
+                continue;
+            }
             let bytes = room.min(left).min(DELIVERY_BYTES);
             if bytes == 0 {
                 self.undelivered.push(next);
@@ -83,9 +101,14 @@ impl StreamTask {
             if let Some(end) = slot.end {
                 next.chunk.stop_at(end);
             }
-            let mut room = Room { records: usize::MAX, bytes, is_empty: deliveries.is_empty() };
-            let (delivery, items, stop) = take(&mut next.chunk, &mut room);
+            let records = if isolated { 1 } else { usize::MAX };
+            let mut room = Room { records, bytes, is_empty: deliveries.is_empty() };
+            let (mut delivery, items, stop) = take(&mut next.chunk, &mut room);
             if delivery.next_offset > delivery.offset {
+                let record = delivery.records.first().map(|(offset, _)| *offset);
+                if isolated && !self.assignments.isolate(id, record, Instant::now()) {
+                    delivery.records.clear();
+                }
                 self.assignments.deliver(id, delivery.next_offset, &items);
                 // The first item can exceed the room.
                 let used = (bytes - room.bytes).max(items.iter().map(|(_, size)| size).sum::<usize>());
@@ -93,7 +116,7 @@ impl StreamTask {
                 let meter = next.chunk.meter(&self.messages.metadata, &self.ctx);
                 meter.count_batches(&delivery.batches);
                 meter.count_records(delivery.records.iter().map(|(_, record)| record));
-                deliveries.push(PartitionDelivery { assignment, rewinds, ..delivery });
+                deliveries.push(PartitionDelivery { assignment, rewinds, isolated, ..delivery });
                 self.sent.push(next.charge.clone());
             }
             match stop {
