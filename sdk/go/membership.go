@@ -40,10 +40,10 @@ func newMembership() *membership {
 	}
 }
 
-// isConfirmed reads the clock instead of a timer's flag, which would be late after the process was frozen.
-func (m *membership) isConfirmed() bool {
-	return int64(time.Since(m.created)) < m.confirmedUntil.Load()
-}
+func (m *membership) age() time.Duration { return time.Since(m.created) }
+
+// isConfirmed takes the age instead of relying on a timer, which would be late after the process was frozen.
+func (m *membership) isConfirmed(age time.Duration) bool { return int64(age) < m.confirmedUntil.Load() }
 
 // openUpdate returns an unsent update that has no action yet. The broker applies an action after the progress, so nothing can be added to it.
 func (m *membership) openUpdate(id uint64) *pb.PartitionUpdate {

@@ -108,9 +108,8 @@ func TestNoCallStartsBeforeAStreamIsConfirmed(t *testing.T) {
 func TestAConfirmationExpires(t *testing.T) {
 	d := &dispatcher{member: newMembership()}
 	d.apply(&response{Confirmed: true}, true)
-	expectEqual(t, "confirmed at first", d.member.isConfirmed(), true)
-	d.member.created = d.member.created.Add(-confirmationLifetime)
-	expectEqual(t, "confirmed later", d.member.isConfirmed(), false)
+	expectEqual(t, "confirmed at first", d.member.isConfirmed(0), true)
+	expectEqual(t, "confirmed later", d.member.isConfirmed(d.member.age()+confirmationLifetime), false)
 }
 
 func TestAReleaseAndAPauseAreRepeatedWhileTheyApply(t *testing.T) {

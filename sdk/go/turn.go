@@ -12,7 +12,17 @@ const (
 	turnLimit = 100 * time.Millisecond
 	// From this failure of a record on, the partition's records wait on the broker, so that failing partitions cannot fill the window.
 	backOffFrom = 5
+	// Reading the clock would slow the fastest handlers by a tenth. So while two readings are within fastInterval, fastCalls calls
+	// need no new one. If one of those is slow, turnLimit ends the turn.
+	fastInterval = 20 * time.Microsecond
+	fastCalls    = 15
 )
+
+// reading is a turn's last look at the clock.
+type reading struct {
+	age       time.Duration // Of the membership.
+	callsLeft int
+}
 
 // turn passes one delivery or one list to the handler. It returns the step that ended it, and the error that belongs to that step.
 func (d *dispatcher) turn(a *assignment) (step, error) {
@@ -23,13 +33,13 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		defer d.mu.Unlock()
 		a.reportProgress()
 	}).Stop()
-	b := &a.backlog
+	b, clock := &a.backlog, reading{}
 	for deliveries := len(b.queue); ; {
 		list, err := b.peek(d.listLimit(b.position(), &a.history), &d.notifier)
 		if err != nil {
 			return stepStop, err
 		}
-		if len(list) == 0 || !d.awaitConfirmation(a) || d.config.AtMostOnce && !d.commitFirst(a) {
+		if len(list) == 0 || !d.awaitConfirmation(a, &clock) || d.config.AtMostOnce && !d.commitFirst(a) {
 			return stepAdvance, nil
 		}
 		next, err := d.call(a.ctx, list, &a.history)
@@ -46,6 +56,7 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		}
 		if next == stepRetry && d.retriesFirst {
 			d.awaitRetry(a, a.history.record.backoff.next(err))
+			clock = reading{}
 			continue
 		}
 		if next != stepAdvance {
@@ -60,9 +71,17 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 }
 
 // awaitConfirmation waits while another member may have the partition. It returns false if no call may start.
-func (d *dispatcher) awaitConfirmation(a *assignment) bool {
+func (d *dispatcher) awaitConfirmation(a *assignment, last *reading) bool {
 	for !a.interrupted.Load() && d.running.Err() == nil {
-		if d.member.isConfirmed() {
+		if last.callsLeft > 0 {
+			last.callsLeft--
+			return true
+		}
+		if age := d.member.age(); d.member.isConfirmed(age) {
+			if age-last.age < fastInterval {
+				last.callsLeft = fastCalls
+			}
+			last.age = age
 			return true
 		}
 		select {
@@ -96,7 +115,7 @@ func (d *dispatcher) commitFirst(a *assignment) bool {
 	d.member.commitNow = true
 	d.awaitingCommit++
 	d.advanceStop()
-	for !a.ended && (a.committed < end || !d.member.isConfirmed()) {
+	for !a.ended && (a.committed < end || !d.member.isConfirmed(d.member.age())) {
 		d.mu.Unlock()
 		<-a.changed
 		d.mu.Lock()

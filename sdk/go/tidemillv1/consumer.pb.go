@@ -89,7 +89,10 @@ type FetchRequest struct {
 	// Return decoded records instead of batches.
 	AsRecords bool `protobuf:"varint,5,opt,name=as_records,json=asRecords,proto3" json:"as_records,omitempty"`
 	// Which records of transactions to return.
-	Isolation     Isolation `protobuf:"varint,6,opt,name=isolation,proto3,enum=tidemill.v1.Isolation" json:"isolation,omitempty"`
+	Isolation Isolation `protobuf:"varint,6,opt,name=isolation,proto3,enum=tidemill.v1.Isolation" json:"isolation,omitempty"`
+	// The consumer group for which the client reads, which needs `read` on it. The response then includes the dead letters that were
+	// redriven to that group. Brokers before 0.6.0 ignore this field.
+	Group         string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +167,13 @@ func (x *FetchRequest) GetIsolation() Isolation {
 		return x.Isolation
 	}
 	return Isolation_ISOLATION_READ_COMMITTED
+}
+
+func (x *FetchRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type FetchPartition struct {
@@ -1002,7 +1012,7 @@ var File_tidemill_v1_consumer_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_consumer_proto_rawDesc = "" +
 	"\n" +
-	"\x1atidemill/v1/consumer.proto\x12\vtidemill.v1\x1a\x18tidemill/v1/common.proto\"\xfa\x01\n" +
+	"\x1atidemill/v1/consumer.proto\x12\vtidemill.v1\x1a\x18tidemill/v1/common.proto\"\x90\x02\n" +
 	"\fFetchRequest\x12;\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1b.tidemill.v1.FetchPartitionR\n" +
@@ -1012,7 +1022,8 @@ const file_tidemill_v1_consumer_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x04 \x01(\rR\tmaxWaitMs\x12\x1d\n" +
 	"\n" +
 	"as_records\x18\x05 \x01(\bR\tasRecords\x124\n" +
-	"\tisolation\x18\x06 \x01(\x0e2\x16.tidemill.v1.IsolationR\tisolation\"\xaa\x01\n" +
+	"\tisolation\x18\x06 \x01(\x0e2\x16.tidemill.v1.IsolationR\tisolation\x12\x14\n" +
+	"\x05group\x18\a \x01(\tR\x05group\"\xaa\x01\n" +
 	"\x0eFetchPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +

@@ -254,7 +254,6 @@ type SubscribeRequest struct {
 	//	*SubscribeRequest_Join
 	//	*SubscribeRequest_Heartbeat
 	//	*SubscribeRequest_Leave
-	//	*SubscribeRequest_Resume
 	Request isSubscribeRequest_Request `protobuf_oneof:"request"`
 	// Read from the request that joins or resumes. If true and the stream breaks, the member is removed after 2 seconds instead of
 	// its session timeout, unless it reconnects or sends a heartbeat first. It has no effect on static members, or when the
@@ -328,15 +327,6 @@ func (x *SubscribeRequest) GetLeave() *LeaveGroupRequest {
 	return nil
 }
 
-func (x *SubscribeRequest) GetResume() *JoinGroupRequest {
-	if x != nil {
-		if x, ok := x.Request.(*SubscribeRequest_Resume); ok {
-			return x.Resume
-		}
-	}
-	return nil
-}
-
 func (x *SubscribeRequest) GetLeaveOnDisconnect() bool {
 	if x != nil {
 		return x.LeaveOnDisconnect
@@ -363,20 +353,11 @@ type SubscribeRequest_Leave struct {
 	Leave *LeaveGroupRequest `protobuf:"bytes,3,opt,name=leave,proto3,oneof"`
 }
 
-type SubscribeRequest_Resume struct {
-	// As the first request: continues the membership that has this `member` and `resume_key`, with all its partitions and under a new
-	// epoch. Requests with an earlier epoch are then refused, and commit numbers start again. `attempt` must be higher than that of
-	// the join and of every earlier resumption. Fails with UNKNOWN_MEMBER if there is no such membership. Since 0.6.0.
-	Resume *JoinGroupRequest `protobuf:"bytes,5,opt,name=resume,proto3,oneof"`
-}
-
 func (*SubscribeRequest_Join) isSubscribeRequest_Request() {}
 
 func (*SubscribeRequest_Heartbeat) isSubscribeRequest_Request() {}
 
 func (*SubscribeRequest_Leave) isSubscribeRequest_Request() {}
-
-func (*SubscribeRequest_Resume) isSubscribeRequest_Request() {}
 
 type SubscribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -449,7 +430,11 @@ type JoinGroupRequest struct {
 	Zone string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
 	// A random number with which another stream can resume this membership. 0: it cannot be resumed. Brokers before 0.6.0 ignore
 	// this field.
-	ResumeKey     uint64 `protobuf:"varint,11,opt,name=resume_key,json=resumeKey,proto3" json:"resume_key,omitempty"`
+	ResumeKey uint64 `protobuf:"varint,11,opt,name=resume_key,json=resumeKey,proto3" json:"resume_key,omitempty"`
+	// Continue the membership that has this `member` and `resume_key`, with all its partitions and under a new epoch. Requests with an
+	// earlier epoch are then refused, and commit numbers start again. `attempt` must be higher than that of the join and of every
+	// earlier resumption. It fails with UNKNOWN_MEMBER if there is no such membership. Brokers before 0.6.0 ignore this field.
+	Resume        bool `protobuf:"varint,12,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -559,6 +544,13 @@ func (x *JoinGroupRequest) GetResumeKey() uint64 {
 		return x.ResumeKey
 	}
 	return 0
+}
+
+func (x *JoinGroupRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
 }
 
 // A member's partitions. Read only the assigned ones. To give up a revoking partition, stop reading it, commit what was
@@ -1309,7 +1301,7 @@ type LeaveGroupRequest struct {
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// For a static member that will return: its partitions wait until its session times out.
 	ComesBack bool `protobuf:"varint,4,opt,name=comes_back,json=comesBack,proto3" json:"comes_back,omitempty"`
-	// For a member that may be resumed: it keeps all its partitions for this long, up to 3 600 000 ms, and then leaves. Its epoch ends
+	// For a member that may be resumed: it keeps all its partitions for this long, 100 to 3 600 000 ms, and then leaves. Its epoch ends
 	// at once. 0: it leaves now. Brokers before 0.6.0 ignore this field and the next.
 	HoldMs uint32 `protobuf:"varint,5,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	// With `hold_ms`: where the member has crashed unless it is resumed, as counts of 0 or 1. At most 10 000.
@@ -2202,7 +2194,9 @@ type DescribeGroupResponse struct {
 	// Every partition that has a committed offset, is assigned, or belongs to a declared topic.
 	Offsets []*GroupOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// Absent if the group was never declared.
-	Declaration   *GroupDeclaration `protobuf:"bytes,4,opt,name=declaration,proto3" json:"declaration,omitempty"`
+	Declaration *GroupDeclaration `protobuf:"bytes,4,opt,name=declaration,proto3" json:"declaration,omitempty"`
+	// The dead letters that the group has written since its coordinator last moved or started. Empty from brokers before 0.6.0.
+	DeadLetters   []*GroupDeadLetters `protobuf:"bytes,5,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2265,6 +2259,68 @@ func (x *DescribeGroupResponse) GetDeclaration() *GroupDeclaration {
 	return nil
 }
 
+func (x *DescribeGroupResponse) GetDeadLetters() []*GroupDeadLetters {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
+// The dead letters of one group in one topic.
+type GroupDeadLetters struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the dead-letter topic.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// How many were written. A redrive does not lower it.
+	Written       uint64 `protobuf:"varint,2,opt,name=written,proto3" json:"written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupDeadLetters) Reset() {
+	*x = GroupDeadLetters{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupDeadLetters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupDeadLetters) ProtoMessage() {}
+
+func (x *GroupDeadLetters) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupDeadLetters.ProtoReflect.Descriptor instead.
+func (*GroupDeadLetters) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *GroupDeadLetters) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *GroupDeadLetters) GetWritten() uint64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
 type GroupClaim struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The object's unique id, 1 to 600 bytes.
@@ -2278,7 +2334,7 @@ type GroupClaim struct {
 
 func (x *GroupClaim) Reset() {
 	*x = GroupClaim{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2346,7 @@ func (x *GroupClaim) String() string {
 func (*GroupClaim) ProtoMessage() {}
 
 func (x *GroupClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2359,7 @@ func (x *GroupClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClaim.ProtoReflect.Descriptor instead.
 func (*GroupClaim) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GroupClaim) GetUid() string {
@@ -2334,7 +2390,7 @@ type GroupDeclaration struct {
 
 func (x *GroupDeclaration) Reset() {
 	*x = GroupDeclaration{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2402,7 @@ func (x *GroupDeclaration) String() string {
 func (*GroupDeclaration) ProtoMessage() {}
 
 func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2415,7 @@ func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeclaration.ProtoReflect.Descriptor instead.
 func (*GroupDeclaration) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GroupDeclaration) GetClaim() *GroupClaim {
@@ -2397,7 +2453,7 @@ type GroupReset struct {
 
 func (x *GroupReset) Reset() {
 	*x = GroupReset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2465,7 @@ func (x *GroupReset) String() string {
 func (*GroupReset) ProtoMessage() {}
 
 func (x *GroupReset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2478,7 @@ func (x *GroupReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReset.ProtoReflect.Descriptor instead.
 func (*GroupReset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GroupReset) GetId() string {
@@ -2476,7 +2532,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2544,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2557,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GroupMember) GetId() string {
@@ -2617,7 +2673,7 @@ type GroupOffset struct {
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2685,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2698,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GroupOffset) GetTopic() string {
@@ -2767,7 +2823,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2835,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2848,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -2963,7 +3019,7 @@ type ResetOnce struct {
 
 func (x *ResetOnce) Reset() {
 	*x = ResetOnce{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3031,7 @@ func (x *ResetOnce) String() string {
 func (*ResetOnce) ProtoMessage() {}
 
 func (x *ResetOnce) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3044,7 @@ func (x *ResetOnce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOnce.ProtoReflect.Descriptor instead.
 func (*ResetOnce) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResetOnce) GetId() string {
@@ -3015,7 +3071,7 @@ type ExactOffsets struct {
 
 func (x *ExactOffsets) Reset() {
 	*x = ExactOffsets{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3083,7 @@ func (x *ExactOffsets) String() string {
 func (*ExactOffsets) ProtoMessage() {}
 
 func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3096,7 @@ func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExactOffsets.ProtoReflect.Descriptor instead.
 func (*ExactOffsets) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExactOffsets) GetOffsets() []*OffsetToCommit {
@@ -3064,7 +3120,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3132,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3145,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -3122,14 +3178,16 @@ type OffsetChange struct {
 	// The previous committed offset, or -1 for none.
 	From int64 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	// The new committed offset, or -1 for none.
-	To            int64 `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"`
+	To int64 `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"`
+	// Number of unread records that the change skips, counted like a lag. Absent from brokers before 0.6.0.
+	Skipped       *uint64 `protobuf:"varint,5,opt,name=skipped,proto3,oneof" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3199,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3212,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OffsetChange) GetTopic() string {
@@ -3185,6 +3243,13 @@ func (x *OffsetChange) GetTo() int64 {
 	return 0
 }
 
+func (x *OffsetChange) GetSkipped() uint64 {
+	if x != nil && x.Skipped != nil {
+		return *x.Skipped
+	}
+	return 0
+}
+
 type DeleteGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -3195,7 +3260,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3272,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3285,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -3238,7 +3303,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3250,7 +3315,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3263,7 +3328,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 type GroupConfig struct {
@@ -3293,7 +3358,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3370,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3383,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GroupConfig) GetMode() string {
@@ -3398,7 +3463,7 @@ type StaticAssignment struct {
 
 func (x *StaticAssignment) Reset() {
 	*x = StaticAssignment{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3475,7 @@ func (x *StaticAssignment) String() string {
 func (*StaticAssignment) ProtoMessage() {}
 
 func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3488,7 @@ func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaticAssignment.ProtoReflect.Descriptor instead.
 func (*StaticAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StaticAssignment) GetInstance() string {
@@ -3461,7 +3526,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3538,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3551,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ConfigureGroupRequest) GetGroup() string {
@@ -3520,7 +3585,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3597,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3610,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ConfigureGroupResponse) GetVersion() uint64 {
@@ -3565,7 +3630,7 @@ type GetGroupConfigRequest struct {
 
 func (x *GetGroupConfigRequest) Reset() {
 	*x = GetGroupConfigRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3642,7 @@ func (x *GetGroupConfigRequest) String() string {
 func (*GetGroupConfigRequest) ProtoMessage() {}
 
 func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3655,7 @@ func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetGroupConfigRequest) GetGroup() string {
@@ -3612,7 +3677,7 @@ type GetGroupConfigResponse struct {
 
 func (x *GetGroupConfigResponse) Reset() {
 	*x = GetGroupConfigResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3624,7 +3689,7 @@ func (x *GetGroupConfigResponse) String() string {
 func (*GetGroupConfigResponse) ProtoMessage() {}
 
 func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3637,7 +3702,7 @@ func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetGroupConfigResponse) GetConfig() *GroupConfig {
@@ -3673,7 +3738,7 @@ type DeclareGroupRequest struct {
 
 func (x *DeclareGroupRequest) Reset() {
 	*x = DeclareGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +3750,7 @@ func (x *DeclareGroupRequest) String() string {
 func (*DeclareGroupRequest) ProtoMessage() {}
 
 func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +3763,7 @@ func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeclareGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeclareGroupRequest) GetGroup() string {
@@ -3748,7 +3813,7 @@ type DeclareGroupResponse struct {
 
 func (x *DeclareGroupResponse) Reset() {
 	*x = DeclareGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3825,7 @@ func (x *DeclareGroupResponse) String() string {
 func (*DeclareGroupResponse) ProtoMessage() {}
 
 func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3838,7 @@ func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeclareGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeclareGroupResponse) GetChanged() bool {
@@ -3804,7 +3869,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3881,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3894,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReleaseGroupRequest) GetGroup() string {
@@ -3865,7 +3930,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +3942,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +3955,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReleaseGroupResponse) GetDone() ReleaseDone {
@@ -3921,18 +3986,17 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"@\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x18\n" +
-	"\apattern\x18\x02 \x01(\tR\apattern\"\xb2\x02\n" +
+	"\apattern\x18\x02 \x01(\tR\apattern\"\xf9\x01\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x04join\x18\x01 \x01(\v2\x1d.tidemill.v1.JoinGroupRequestH\x00R\x04join\x12=\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1d.tidemill.v1.HeartbeatRequestH\x00R\theartbeat\x126\n" +
-	"\x05leave\x18\x03 \x01(\v2\x1e.tidemill.v1.LeaveGroupRequestH\x00R\x05leave\x127\n" +
-	"\x06resume\x18\x05 \x01(\v2\x1d.tidemill.v1.JoinGroupRequestH\x00R\x06resume\x12.\n" +
+	"\x05leave\x18\x03 \x01(\v2\x1e.tidemill.v1.LeaveGroupRequestH\x00R\x05leave\x12.\n" +
 	"\x13leave_on_disconnect\x18\x04 \x01(\bR\x11leaveOnDisconnectB\t\n" +
 	"\arequest\"Q\n" +
 	"\x11SubscribeResponse\x12<\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\v2\x1c.tidemill.v1.GroupAssignmentR\n" +
-	"assignment\"\x82\x03\n" +
+	"assignment\"\x9a\x03\n" +
 	"\x10JoinGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12 \n" +
@@ -3946,7 +4010,8 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x04zone\x18\n" +
 	" \x01(\tR\x04zone\x12\x1d\n" +
 	"\n" +
-	"resume_key\x18\v \x01(\x04R\tresumeKey\"\xe7\x03\n" +
+	"resume_key\x18\v \x01(\x04R\tresumeKey\x12\x16\n" +
+	"\x06resume\x18\f \x01(\bR\x06resume\"\xe7\x03\n" +
 	"\x0fGroupAssignment\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x14\n" +
@@ -4067,12 +4132,16 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\vcoordinator\x18\a \x01(\tR\vcoordinator\x12-\n" +
 	"\x05claim\x18\b \x01(\v2\x17.tidemill.v1.GroupClaimR\x05claim\",\n" +
 	"\x14DescribeGroupRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xf5\x01\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\xb7\x02\n" +
 	"\x15DescribeGroupResponse\x123\n" +
 	"\asummary\x18\x01 \x01(\v2\x19.tidemill.v1.GroupSummaryR\asummary\x122\n" +
 	"\amembers\x18\x02 \x03(\v2\x18.tidemill.v1.GroupMemberR\amembers\x122\n" +
 	"\aoffsets\x18\x03 \x03(\v2\x18.tidemill.v1.GroupOffsetR\aoffsets\x12?\n" +
-	"\vdeclaration\x18\x04 \x01(\v2\x1d.tidemill.v1.GroupDeclarationR\vdeclaration\"4\n" +
+	"\vdeclaration\x18\x04 \x01(\v2\x1d.tidemill.v1.GroupDeclarationR\vdeclaration\x12@\n" +
+	"\fdead_letters\x18\x05 \x03(\v2\x1d.tidemill.v1.GroupDeadLettersR\vdeadLetters\"B\n" +
+	"\x10GroupDeadLetters\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
+	"\awritten\x18\x02 \x01(\x04R\awritten\"4\n" +
 	"\n" +
 	"GroupClaim\x12\x10\n" +
 	"\x03uid\x18\x01 \x01(\tR\x03uid\x12\x14\n" +
@@ -4143,12 +4212,15 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x14ResetOffsetsResponse\x123\n" +
 	"\achanges\x18\x01 \x03(\v2\x19.tidemill.v1.OffsetChangeR\achanges\x12\x1a\n" +
 	"\bexecuted\x18\x02 \x01(\bR\bexecuted\x12\x18\n" +
-	"\aalready\x18\x03 \x01(\bR\aalready\"f\n" +
+	"\aalready\x18\x03 \x01(\bR\aalready\"\x91\x01\n" +
 	"\fOffsetChange\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
-	"\x02to\x18\x04 \x01(\x03R\x02to\"*\n" +
+	"\x02to\x18\x04 \x01(\x03R\x02to\x12\x1d\n" +
+	"\askipped\x18\x05 \x01(\x04H\x00R\askipped\x88\x01\x01B\n" +
+	"\n" +
+	"\b_skipped\"*\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
 	"\x13DeleteGroupResponse\"\xec\x03\n" +
@@ -4239,7 +4311,7 @@ func file_tidemill_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_tidemill_v1_group_proto_goTypes = []any{
 	(ReleaseDone)(0),                // 0: tidemill.v1.ReleaseDone
 	(*FindCoordinatorRequest)(nil),  // 1: tidemill.v1.FindCoordinatorRequest
@@ -4271,84 +4343,85 @@ var file_tidemill_v1_group_proto_goTypes = []any{
 	(*GroupSummary)(nil),            // 27: tidemill.v1.GroupSummary
 	(*DescribeGroupRequest)(nil),    // 28: tidemill.v1.DescribeGroupRequest
 	(*DescribeGroupResponse)(nil),   // 29: tidemill.v1.DescribeGroupResponse
-	(*GroupClaim)(nil),              // 30: tidemill.v1.GroupClaim
-	(*GroupDeclaration)(nil),        // 31: tidemill.v1.GroupDeclaration
-	(*GroupReset)(nil),              // 32: tidemill.v1.GroupReset
-	(*GroupMember)(nil),             // 33: tidemill.v1.GroupMember
-	(*GroupOffset)(nil),             // 34: tidemill.v1.GroupOffset
-	(*ResetOffsetsRequest)(nil),     // 35: tidemill.v1.ResetOffsetsRequest
-	(*ResetOnce)(nil),               // 36: tidemill.v1.ResetOnce
-	(*ExactOffsets)(nil),            // 37: tidemill.v1.ExactOffsets
-	(*ResetOffsetsResponse)(nil),    // 38: tidemill.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),            // 39: tidemill.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),      // 40: tidemill.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),     // 41: tidemill.v1.DeleteGroupResponse
-	(*GroupConfig)(nil),             // 42: tidemill.v1.GroupConfig
-	(*StaticAssignment)(nil),        // 43: tidemill.v1.StaticAssignment
-	(*ConfigureGroupRequest)(nil),   // 44: tidemill.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),  // 45: tidemill.v1.ConfigureGroupResponse
-	(*GetGroupConfigRequest)(nil),   // 46: tidemill.v1.GetGroupConfigRequest
-	(*GetGroupConfigResponse)(nil),  // 47: tidemill.v1.GetGroupConfigResponse
-	(*DeclareGroupRequest)(nil),     // 48: tidemill.v1.DeclareGroupRequest
-	(*DeclareGroupResponse)(nil),    // 49: tidemill.v1.DeclareGroupResponse
-	(*ReleaseGroupRequest)(nil),     // 50: tidemill.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),    // 51: tidemill.v1.ReleaseGroupResponse
-	nil,                             // 52: tidemill.v1.GroupConfig.SettingsEntry
-	(*HandlerFailures)(nil),         // 53: tidemill.v1.HandlerFailures
-	(*Error)(nil),                   // 54: tidemill.v1.Error
+	(*GroupDeadLetters)(nil),        // 30: tidemill.v1.GroupDeadLetters
+	(*GroupClaim)(nil),              // 31: tidemill.v1.GroupClaim
+	(*GroupDeclaration)(nil),        // 32: tidemill.v1.GroupDeclaration
+	(*GroupReset)(nil),              // 33: tidemill.v1.GroupReset
+	(*GroupMember)(nil),             // 34: tidemill.v1.GroupMember
+	(*GroupOffset)(nil),             // 35: tidemill.v1.GroupOffset
+	(*ResetOffsetsRequest)(nil),     // 36: tidemill.v1.ResetOffsetsRequest
+	(*ResetOnce)(nil),               // 37: tidemill.v1.ResetOnce
+	(*ExactOffsets)(nil),            // 38: tidemill.v1.ExactOffsets
+	(*ResetOffsetsResponse)(nil),    // 39: tidemill.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),            // 40: tidemill.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),      // 41: tidemill.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),     // 42: tidemill.v1.DeleteGroupResponse
+	(*GroupConfig)(nil),             // 43: tidemill.v1.GroupConfig
+	(*StaticAssignment)(nil),        // 44: tidemill.v1.StaticAssignment
+	(*ConfigureGroupRequest)(nil),   // 45: tidemill.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),  // 46: tidemill.v1.ConfigureGroupResponse
+	(*GetGroupConfigRequest)(nil),   // 47: tidemill.v1.GetGroupConfigRequest
+	(*GetGroupConfigResponse)(nil),  // 48: tidemill.v1.GetGroupConfigResponse
+	(*DeclareGroupRequest)(nil),     // 49: tidemill.v1.DeclareGroupRequest
+	(*DeclareGroupResponse)(nil),    // 50: tidemill.v1.DeclareGroupResponse
+	(*ReleaseGroupRequest)(nil),     // 51: tidemill.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),    // 52: tidemill.v1.ReleaseGroupResponse
+	nil,                             // 53: tidemill.v1.GroupConfig.SettingsEntry
+	(*HandlerFailures)(nil),         // 54: tidemill.v1.HandlerFailures
+	(*Error)(nil),                   // 55: tidemill.v1.Error
 }
 var file_tidemill_v1_group_proto_depIdxs = []int32{
 	6,  // 0: tidemill.v1.SubscribeRequest.join:type_name -> tidemill.v1.JoinGroupRequest
 	11, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
 	16, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
-	6,  // 3: tidemill.v1.SubscribeRequest.resume:type_name -> tidemill.v1.JoinGroupRequest
-	7,  // 4: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
-	3,  // 5: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
-	9,  // 6: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
-	9,  // 7: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
-	10, // 8: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
-	8,  // 9: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
-	14, // 10: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
-	3,  // 11: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
-	12, // 12: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
-	53, // 13: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
-	13, // 14: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
-	53, // 15: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
-	15, // 16: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
-	8,  // 17: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
-	19, // 18: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
-	21, // 19: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
-	54, // 20: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
-	15, // 21: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
-	24, // 22: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
-	54, // 23: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
-	27, // 24: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
-	30, // 25: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
-	27, // 26: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
-	33, // 27: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
-	34, // 28: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
-	31, // 29: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
-	30, // 30: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
-	32, // 31: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
+	7,  // 3: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
+	3,  // 4: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
+	9,  // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
+	9,  // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
+	10, // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
+	8,  // 8: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
+	14, // 9: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
+	3,  // 10: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
+	12, // 11: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
+	54, // 12: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
+	13, // 13: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
+	54, // 14: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
+	15, // 15: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
+	8,  // 16: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
+	19, // 17: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
+	21, // 18: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
+	55, // 19: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
+	15, // 20: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
+	24, // 21: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
+	55, // 22: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
+	27, // 23: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
+	31, // 24: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
+	27, // 25: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
+	34, // 26: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
+	35, // 27: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
+	32, // 28: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
+	30, // 29: tidemill.v1.DescribeGroupResponse.dead_letters:type_name -> tidemill.v1.GroupDeadLetters
+	31, // 30: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
+	33, // 31: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
 	3,  // 32: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
 	9,  // 33: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
 	9,  // 34: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
 	9,  // 35: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
-	53, // 36: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
-	53, // 37: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
-	37, // 38: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
-	36, // 39: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
+	54, // 36: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
+	54, // 37: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
+	38, // 38: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
+	37, // 39: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
 	19, // 40: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
-	39, // 41: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
-	43, // 42: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
+	40, // 41: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
+	44, // 42: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
 	10, // 43: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
-	52, // 44: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
-	42, // 45: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	42, // 46: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
-	30, // 47: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
-	42, // 48: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	53, // 44: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
+	43, // 45: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	43, // 46: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
+	31, // 47: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
+	43, // 48: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
 	0,  // 49: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
-	30, // 50: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
+	31, // 50: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
 	1,  // 51: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
 	4,  // 52: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
 	6,  // 53: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
@@ -4358,12 +4431,12 @@ var file_tidemill_v1_group_proto_depIdxs = []int32{
 	22, // 57: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
 	25, // 58: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
 	28, // 59: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
-	35, // 60: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
-	40, // 61: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
-	44, // 62: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
-	46, // 63: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
-	48, // 64: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
-	50, // 65: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
+	36, // 60: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
+	41, // 61: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
+	45, // 62: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
+	47, // 63: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
+	49, // 64: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
+	51, // 65: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
 	2,  // 66: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
 	5,  // 67: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
 	7,  // 68: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
@@ -4373,12 +4446,12 @@ var file_tidemill_v1_group_proto_depIdxs = []int32{
 	23, // 72: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
 	26, // 73: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
 	29, // 74: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
-	38, // 75: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
-	41, // 76: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
-	45, // 77: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
-	47, // 78: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
-	49, // 79: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
-	51, // 80: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
+	39, // 75: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
+	42, // 76: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
+	46, // 77: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
+	48, // 78: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
+	50, // 79: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
+	52, // 80: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
 	66, // [66:81] is the sub-list for method output_type
 	51, // [51:66] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
@@ -4396,15 +4469,14 @@ func file_tidemill_v1_group_proto_init() {
 		(*SubscribeRequest_Join)(nil),
 		(*SubscribeRequest_Heartbeat)(nil),
 		(*SubscribeRequest_Leave)(nil),
-		(*SubscribeRequest_Resume)(nil),
 	}
 	file_tidemill_v1_group_proto_msgTypes[9].OneofWrappers = []any{
 		(*StartAt_Earliest)(nil),
 		(*StartAt_Latest)(nil),
 		(*StartAt_TimestampMs)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[33].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[34].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[34].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[35].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 		(*ResetOffsetsRequest_Offset)(nil),
@@ -4412,14 +4484,15 @@ func file_tidemill_v1_group_proto_init() {
 		(*ResetOffsetsRequest_Exact)(nil),
 		(*ResetOffsetsRequest_Remove)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[43].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[39].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_group_proto_rawDesc), len(file_tidemill_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

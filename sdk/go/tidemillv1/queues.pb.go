@@ -2379,7 +2379,13 @@ type RedriveQueueResponse struct {
 	Moved uint64 `protobuf:"varint,1,opt,name=moved,proto3" json:"moved,omitempty"`
 	// Number of messages that are still in the dead-letter queue, in any state. A message stays if it is leased, has no queue to
 	// return to, or that queue is at its length limit. Unset if they could not be counted.
-	Remaining     *uint64 `protobuf:"varint,2,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
+	Remaining *uint64 `protobuf:"varint,2,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
+	// With `group`: the time ran out before the end of the queue, so repeat the request.
+	Unfinished bool `protobuf:"varint,3,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// With `group`: the number of its dead letters that stay, because their partition cannot take them or the group does not read it.
+	Refused uint64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	// Why the first of those stays.
+	Refusal       string `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2426,6 +2432,27 @@ func (x *RedriveQueueResponse) GetRemaining() uint64 {
 		return *x.Remaining
 	}
 	return 0
+}
+
+func (x *RedriveQueueResponse) GetUnfinished() bool {
+	if x != nil {
+		return x.Unfinished
+	}
+	return false
+}
+
+func (x *RedriveQueueResponse) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *RedriveQueueResponse) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 type PeekMessagesRequest struct {
@@ -3250,10 +3277,15 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12!\n" +
 	"\fmax_messages\x18\x03 \x01(\x04R\vmaxMessages\x12\x14\n" +
-	"\x05group\x18\x04 \x01(\tR\x05group\"]\n" +
+	"\x05group\x18\x04 \x01(\tR\x05group\"\xb1\x01\n" +
 	"\x14RedriveQueueResponse\x12\x14\n" +
 	"\x05moved\x18\x01 \x01(\x04R\x05moved\x12!\n" +
-	"\tremaining\x18\x02 \x01(\x04H\x00R\tremaining\x88\x01\x01B\f\n" +
+	"\tremaining\x18\x02 \x01(\x04H\x00R\tremaining\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x03 \x01(\bR\n" +
+	"unfinished\x12\x18\n" +
+	"\arefused\x18\x04 \x01(\x04R\arefused\x12\x18\n" +
+	"\arefusal\x18\x05 \x01(\tR\arefusalB\f\n" +
 	"\n" +
 	"_remaining\"\x7f\n" +
 	"\x13PeekMessagesRequest\x12\x14\n" +
