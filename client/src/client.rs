@@ -126,7 +126,7 @@ impl Client {
     /// A consumer without assignment.
     #[must_use]
     pub fn consumer(&self, config: ConsumerConfig) -> Consumer {
-        Consumer::start(self.clone(), config)
+        Consumer::start(self.clone(), config, String::new())
     }
 
     /// Number of partitions of a topic, from the cache when it is known.

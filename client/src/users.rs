@@ -76,21 +76,8 @@ impl Users {
 
     /// An older broker would ignore `keep_previous_ms`, and revoke the credential at once.
     async fn check_overlaps(&self, what: &str) -> Result<(), ClientError> {
-        let needed = PreviousCredential::LEVEL;
-        let level = match self.client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await
-        {
-            Ok(response) => response.level,
-            // A caller can have the grant to change users without the one to describe the cluster.
-            Err(error) if error.code == Some(ErrorCode::PermissionDenied) => return Ok(()),
-            Err(error) => return Err(error),
-        };
-        if level >= needed {
-            return Ok(());
-        }
-        let why = format!(
-            "rotations that keep the previous credential need feature level {needed}, but the cluster is at level {level}"
-        );
-        Err(ClientError::new(ErrorCode::FeatureLevelTooLow, format!("{what}: {why}")))
+        let feature = "rotations that keep the previous credential";
+        self.client.check_level(what, feature, PreviousCredential::LEVEL).await
     }
 
     /// Sets the password of an existing user for Kafka and AMQP. Replacing a password ends the user's connections.

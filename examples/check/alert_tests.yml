@@ -131,3 +131,20 @@ tests:
               summary: The application that reads jobs makes no progress, or keeps failing on a message.
               runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
       - {alertname: TidemillApplicationIsStuck, eval_time: 23m, exp_alerts: []}
+  - name: The first dead letter of a group alerts for 15 minutes, and so does a later one.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_group_dead_letters_total{tidemill_dev_cluster="a", group="billing", topic="orders-dead"}
+        values: _x5 1x25 2x25
+    alert_rule_test:
+      - {alertname: TidemillDeadLetters, eval_time: 3m, exp_alerts: []}
+      - alertname: TidemillDeadLetters
+        eval_time: 6m
+        exp_alerts: &dead-letters
+          - exp_labels: {severity: info, tidemill_dev_cluster: a, group: billing, topic: orders-dead}
+            exp_annotations:
+              summary: Group billing wrote dead letters to topic orders-dead.
+              runbook_url: docs/ops/alerts.md#tidemilldeadletters
+      - {alertname: TidemillDeadLetters, eval_time: 25m, exp_alerts: []}
+      - {alertname: TidemillDeadLetters, eval_time: 35m, exp_alerts: *dead-letters}
+      - {alertname: TidemillDeadLetters, eval_time: 50m, exp_alerts: []}

@@ -58,7 +58,9 @@ def expressions() -> list[str]:
     for block in re.findall(r"```promql\n(.*?)\n```", manual, re.DOTALL):
         # The steps of a subquery are longer than this check.
         found += re.split(r"\n(?=sum)", block.replace("[30d:5m]", "[1m:1s]"))
-    return found + sorted(set(re.findall(r"tidemill_(?:broker|bookie|meta)_\w+(?:\{.*?\})?", RULES)))
+    in_alerts = set(re.findall(r"tidemill_(?:broker|bookie|meta)_\w+(?:\{.*?\})?", RULES))
+    # Only a library writes a group's dead letter. The broker's tests check this series, and alert_tests.yml its alert.
+    return found + sorted(in_alerts - {"tidemill_broker_group_dead_letters_total"})
 
 
 def check_runbooks() -> None:

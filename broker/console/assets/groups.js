@@ -2,7 +2,8 @@
 
 import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
-import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, table } from "./dom.js";
+import { deadLettersOf } from "./dead-letters.js";
+import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, problem, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
 import { groupFailures, isGroupStuck, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
@@ -30,36 +31,45 @@ export function groupsOf(topic) {
 
 /**
  * A dialog whose first confirmation shows the changes, and whose second one makes them.
- * `plan` requests the preview, and `apply` gets it and returns the text of the result.
+ * `plan` requests the preview, and `apply` gets it and returns the text of the result. `option` is a further field.
  */
-function previewed(name, { label, input, verb, plan, apply }) {
+function previewed(name, { label, input, option, verb, plan, apply }) {
   let shown = null;
+  let edits = 0;
   const preview = h("div", {});
+  const fields = h("div", { input: () => edits++ }, field(label, input), option);
   async function run(button) {
     if (shown) return apply(shown);
-    const typed = input.value;
+    const editsBefore = edits;
     const planned = await plan();
-    if (typed !== input.value) return;
+    if (editsBefore !== edits) return;
     shown = planned;
     preview.replaceChildren(
-      table(["Topic", numeric("Partition"), numeric("Now"), numeric("After")], shown.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
+      table(["Topic", numeric("Partition"), numeric("Now"), numeric("After"), numeric("Skipped")],
+        shown.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to), count(c.skipped)])),
+      shown.skipped > 0 ? problem(`This skips ${some(shown.skipped, "record")} that the group has not processed.`) : "",
       muted(`${some(shown.total, "partition")} in all. Nothing has changed yet.`));
     button.textContent = verb;
-    input.addEventListener("input", () => {
+    fields.addEventListener("input", () => {
       shown = null;
       preview.replaceChildren();
       button.textContent = "Preview";
     }, { once: true });
   }
-  return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), field(label, input), preview], confirm: "Preview", run };
+  return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), fields, preview], confirm: "Preview", run };
 }
 
 function resetOffsets(name) {
   return action("Reset offsets", () => {
     const input = h("input", { required: true, placeholder: "earliest, latest, 120, -1h" });
-    const reset = (execute) => act("reset", { name, to: input.value, execute });
-    const apply = async () => `The offsets of ${some((await reset(true)).total, "partition")} were reset.`;
-    return previewed(name, { label: "To offset or time", input, verb: "Reset", plan: () => reset(false), apply });
+    const rewindOnly = h("input", { type: "checkbox" });
+    const option = h("label", { class: "check" }, rewindOnly, "Only rewind: move no partition forward");
+    const reset = (execute) => act("reset", { name, to: input.value, rewindOnly: rewindOnly.checked, execute });
+    async function apply() {
+      const { total, skipped } = await reset(true);
+      return `The offsets of ${some(total, "partition")} were reset.${skipped > 0 ? ` That skipped ${some(skipped, "record")}.` : ""}`;
+    }
+    return previewed(name, { label: "To offset or time", input, option, verb: "Reset", plan: () => reset(false), apply });
   });
 }
 
@@ -89,6 +99,7 @@ export function group(name) {
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
     groupFailures(g),
+    deadLettersOf(name, g.deadLetters, page.refresh),
     lag.chart(isGroupStuck(g)),
     section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", numeric("No progress for"), "Consumer", ""],
       g.rows.map(row(g.owner))),

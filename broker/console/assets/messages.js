@@ -1,6 +1,7 @@
 // The messages of a queue, a page at a time, with actions on all of them or on the selected ones.
 
 import { act, read, session } from "./api.js";
+import { redriveToGroup } from "./dead-letters.js";
 import { action, actions, code, field, h, live, muted, problem, section } from "./dom.js";
 import { some } from "./format.js";
 import { defaultsParameter, defaultsToggle, readWhole, record } from "./record.js";
@@ -8,7 +9,7 @@ import { defaultsParameter, defaultsToggle, readWhole, record } from "./record.j
 /** What an action on selected messages did, and why it skipped the others. */
 function outcome({ messages, skipped, remaining }, past) {
   const reasons = [...new Set(skipped)].map((why) => ` Skipped ${some(skipped.filter((other) => other === why).length, "message")}: ${why}.`);
-  if (remaining > 0) reasons.push(` Still here: ${some(remaining, "message")}. A message stays if it is leased, or if its queue is full or gone.`);
+  if (remaining > 0) reasons.push(` Still here: ${some(remaining, "message")}. A message stays if it is leased, if its queue is full or gone, or if it is from a consumer group.`);
   return `${some(messages, "message")} ${past}.${reasons.join("")}`;
 }
 
@@ -118,10 +119,12 @@ export function messages(name) {
     const shown = new Set(rows.map((row) => row.position));
     for (const position of selected) if (!shown.has(position)) selected.delete(position);
     toolbar.hidden = !rows.some((row) => row.position);
-    redriveAll.hidden = !rows.some((row) => row.deadLetter);
+    redriveAll.hidden = !rows.some((row) => row.deadLetter && !row.deadLetter.isOfGroup);
+    const groups = [...new Set(rows.filter((row) => row.deadLetter?.isOfGroup).map((row) => row.deadLetter.queue))];
     defaults.update(rows);
     updateToolbar();
     return [
+      groups.length > 0 && h("div", { class: "controls" }, groups.map((group) => redriveToGroup(name, group, list.refresh))),
       denial ? problem(denial) : rows.length > 0 ? rows.map(message) : empty(next),
       onlyOldest && muted("These are the oldest messages. Paging and selecting need feature level 14."),
       pager(next),

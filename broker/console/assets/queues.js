@@ -35,7 +35,8 @@ export function queues() {
 
 /** The queues that read a topic. @param {string} topic */
 export function queuesOf(topic) {
-  return queueList({ topic }, { title: "Queues", sort: "available", empty: "No queue reads this topic.", everyMs: 5_000 });
+  return queueList({ topic }, { title: "Queues", sort: "available", everyMs: 5_000,
+    empty: ["No queue reads this topic. Create one with ", code(`tidemill queue create ${topic} --topic ${topic}`), ", for example to redrive dead letters."] });
 }
 
 /** Pauses the queue, or resumes a paused one. */

@@ -193,7 +193,7 @@ export function record(row, options) {
     h("summary", { "data-key": identity }, h("span", { class: "muted" }, place), h("span", { class: "muted wide-only" }, time(row.timeMs)),
       value?.undecodable && absent("not decoded"), key && h("strong", {}, shortened(key)), shortened(value)),
     dead && [
-      h("p", {}, "Dead letter from ", link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
+      h("p", {}, "Dead letter from ", dead.isOfGroup ? ["group ", link("groups", dead.queue)] : link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
       h("pre", { class: "bad" }, dead.error ?? "none reported"),
     ],
     h("p", { class: "narrow-only" }, "Time: ", time(row.timeMs)),

@@ -20,6 +20,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "api.js": SCRIPT,
     "chart.js": SCRIPT,
     "connections.js": SCRIPT,
+    "dead-letters.js": SCRIPT,
     "diff.js": SCRIPT,
     "dom.js": SCRIPT,
     "exchanges.js": SCRIPT,

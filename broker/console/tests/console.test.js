@@ -7,6 +7,7 @@ import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, request } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
 import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -296,6 +297,55 @@ test("offsets are reset after a preview, with the keyboard alone", async () => {
   assert.match(cli(["group", "describe", "team/billing"]), /lag: 5/);
   await page.getByRole("button", { name: "Reset offsets" }).and(page.locator(":focus")).waitFor();
   await screenshot("group");
+});
+
+test("a reset says what it skips, and can be limited to a rewind", async () => {
+  cli(["topic", "create", "refunds", "--partitions=1"]);
+  cli(["produce", "refunds"], "a\nb\nc\n");
+  cli(["group", "reset", "refunding", "--topic=refunds", "--to=1", "--execute"]);
+  await page.goto(`${cluster.url}groups/refunding`);
+  await click("button", "Reset offsets");
+  await page.getByLabel("To offset or time").fill("latest");
+  await confirm("Preview");
+  await see("This skips 2 records that the group has not processed.");
+  await screenshot("skips");
+  await page.getByLabel("Only rewind").check();
+  await confirm("Preview");
+  await confirm("Reset");
+  await see("were reset.");
+  assert.match(cli(["group", "describe", "refunding"]), /lag: 2/);
+});
+
+/** Gives up the first record of a topic as a library does. The CLI has no command for that. */
+async function publishDeadLetter(group, topic, deadLetterTopic) {
+  const field = (number, bytes) => Buffer.concat([Buffer.from([number << 3 | 2, bytes.length]), Buffer.from(bytes)]);
+  const message = Buffer.concat([field(1, group), field(2, field(1, topic)), field(3, deadLetterTopic), field(6, "no such account")]);
+  const session = connectHttp2(`http://${cluster.server.replace("http://", "")}`);
+  const call = session.request({ ":method": "POST", ":path": "/tidemill.v1.Messages/PublishDeadLetter", "content-type": "application/grpc", te: "trailers" });
+  call.end(Buffer.concat([Buffer.from([0, 0, 0, 0, message.length]), message])).resume();
+  const [trailers] = await once(call, "trailers", { signal: AbortSignal.timeout(LIMIT_MS) }).finally(() => session.close());
+  assert.equal(trailers["grpc-status"], "0");
+}
+
+test("a group leads to its dead letters, and gets them back", async () => {
+  for (const topic of ["transfers", "transfers-dead"]) cli(["topic", "create", topic, "--partitions=1"]);
+  cli(["produce", "transfers"], "transfer-7\n");
+  const consume = () => cli(["consume", "transfers", "--group=ledger", "--until-end"]);
+  consume();
+  await publishDeadLetter("ledger", "transfers", "transfers-dead");
+  await page.goto(`${cluster.url}groups/ledger`);
+  await click("button", "Create a queue");
+  await confirm("Create");
+  await page.getByRole("button", { name: "Redrive to group ledger" }).waitFor();
+  await screenshot("group-dead-letters");
+  await page.getByRole("link", { name: "transfers-dead" }).last().click();
+  await page.locator("summary", { hasText: "transfer-7" }).click();
+  await see("Dead letter from group ledger");
+  await see("no such account");
+  await click("button", "Redrive to group ledger");
+  await confirm("Redrive");
+  await see("1 dead letter moved to group ledger.");
+  assert.equal(consume(), "transfer-7\n");
 });
 
 test("one partition is shifted by a count, and an ambiguous position is refused", async () => {

@@ -241,13 +241,16 @@ groups:
         annotations:
           summary: "Retention or a truncation deleted messages that queue {{ $labels.queue }} had not settled."
           runbook_url: docs/ops/alerts.md#tidemillqueuelostmessages
+      # A group's series begins with its first dead letter, which `increase` does not see.
       - alert: TidemillDeadLetters
         expr: >-
           sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m])) > 0
+          or sum by (namespace, tidemill_dev_cluster, group, topic) (increase(tidemill_broker_group_dead_letters_total[15m]) > 0
+          or (tidemill_broker_group_dead_letters_total unless tidemill_broker_group_dead_letters_total offset 15m))
         labels:
           severity: info
         annotations:
-          summary: "Queue {{ $labels.queue }} moved messages to its dead-letter topic."
+          summary: "{{ if $labels.group }}Group {{ $labels.group }} wrote dead letters to topic {{ $labels.topic }}.{{ else }}Queue {{ $labels.queue }} moved messages to its dead-letter topic.{{ end }}"
           runbook_url: docs/ops/alerts.md#tidemilldeadletters
       - alert: TidemillTransactionStaysOpen
         expr: >-

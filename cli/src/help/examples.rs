@@ -87,7 +87,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("group list", ""),
     ("group describe", "billing"),
     ("group alter", "billing --offsets-retention 30d"),
-    ("group reset", "billing --to 2026-01-31 --execute"),
+    ("group reset", "billing --to 2026-01-31 --rewind-only --execute"),
     ("group delete", "billing"),
     ("group delete-offsets", "billing --topic orders"),
     ("group export", "billing"),

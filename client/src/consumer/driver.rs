@@ -36,6 +36,8 @@ const MAX_PARTITIONS: usize = 10_000;
 pub(super) struct Shared {
     pub(super) client: Client,
     pub(super) config: ConsumerConfig,
+    /// The consumer group whose redriven records are fetched too. Empty without one.
+    pub(super) group: String,
     pub(super) budget: Budget,
     pub(super) state: Mutex<State>,
     /// For the driver: something changed.
@@ -279,8 +281,7 @@ impl Driver {
         let number = self.fetches;
         let mut tail = self.tails.remove(&line).unwrap_or_default();
         let handle = self.tasks.spawn(async move {
-            let answer =
-                fetch::fetch(&task.client, &task.config, &task.budget, &to.broker, &list, &mut tail).await;
+            let answer = fetch::fetch(&task, &to.broker, &list, &mut tail).await;
             Done::Fetched(to, number, list, answer.map(|(fetched, share)| (fetched, share, tail)))
         });
         self.fetching.insert(line, (number, handle, asked));

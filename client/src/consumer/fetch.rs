@@ -8,14 +8,15 @@ use tidemill_types::ErrorCode;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    ConsumerConfig, Event, Gap, GapKind, TopicPartition,
-    budget::{Budget, Share},
+    Event, Gap, GapKind, TopicPartition,
+    budget::Share,
     decode::{Decoded, decode},
+    driver::Shared,
     records::MAX_BYTES,
     state::{LINES, Part, Staged},
     tail::Tail,
 };
-use crate::{Client, ClientError, call::flatten};
+use crate::{ClientError, call::flatten};
 
 /// Decoding is the only long work here: after so many bytes others run. Each such pause is a system call, too much for each partition.
 const YIELD_AFTER_BYTES: usize = 64 << 10;
@@ -52,9 +53,7 @@ pub(super) struct Fetched {
 
 /// Asks, waits and decodes, all in the fetch's own task.
 pub(super) async fn fetch(
-    client: &Client,
-    config: &ConsumerConfig,
-    budget: &Budget,
+    Shared { client, config, budget, group, .. }: &Shared,
     broker: &Arc<str>,
     asked: &[Asked],
     tail: &mut Tail,
@@ -86,6 +85,7 @@ pub(super) async fn fetch(
         max_wait_ms: u32::try_from(wait.as_millis()).unwrap_or(300_000),
         as_records: false,
         isolation: client.isolation.wire(),
+        group: group.clone(),
     };
     let answer = match tail.answer(&call, &request, wait).await {
         Some(answer) => answer,

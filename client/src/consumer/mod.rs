@@ -55,11 +55,12 @@ impl Drop for Consumer {
 }
 
 impl Consumer {
-    pub(crate) fn start(client: Client, config: ConsumerConfig) -> Self {
+    pub(crate) fn start(client: Client, config: ConsumerConfig, group: String) -> Self {
         let shared = Arc::new(Shared {
             client,
             budget: Budget::new(&config),
             config,
+            group,
             state: Mutex::new(State::default()),
             changed: Notify::new(),
             came: Notify::new(),

@@ -1,7 +1,7 @@
 //! Groups as an operator sees them.
 
 use tidemill_proto::v1::{self, reset_offsets_request::To};
-use tidemill_types::user::Permission;
+use tidemill_types::{ErrorCode, user::Permission};
 
 use super::{CommittedPosition, offsets};
 use crate::{
@@ -35,6 +35,23 @@ pub enum ResetTo {
 }
 
 impl ResetTo {
+    fn request(
+        &self,
+        group: &str,
+        topics: &[String],
+        partitions: &[u32],
+        execute: bool,
+    ) -> v1::ResetOffsetsRequest {
+        v1::ResetOffsetsRequest {
+            group: group.to_owned(),
+            topics: topics.to_vec(),
+            partitions: partitions.to_vec(),
+            execute,
+            to: Some(self.to_proto()),
+            ..v1::ResetOffsetsRequest::default()
+        }
+    }
+
     fn to_proto(&self) -> To {
         match self {
             Self::Earliest => To::Earliest(true),
@@ -120,16 +137,35 @@ impl Groups {
         to: &'a ResetTo,
         execute: bool,
     ) -> Reply<'a, v1::ResetOffsetsResponse> {
+        Box::pin(self.send_reset(to.request(group, topics, partitions, execute)))
+    }
+
+    /// As [`Self::reset`], but a partition stays as it is if the reset would move it forward.
+    ///
+    /// # Errors
+    /// As [`Self::reset`]; `UNSUPPORTED` from brokers before 0.6.0.
+    pub fn rewind<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [String],
+        partitions: &'a [u32],
+        to: &'a ResetTo,
+        execute: bool,
+    ) -> Reply<'a, v1::ResetOffsetsResponse> {
         Box::pin(async move {
-            let request = v1::ResetOffsetsRequest {
-                group: group.to_owned(),
-                topics: topics.to_vec(),
-                partitions: partitions.to_vec(),
-                execute,
-                to: Some(to.to_proto()),
-                ..v1::ResetOffsetsRequest::default()
+            let request = |execute| v1::ResetOffsetsRequest {
+                rewind_only: true,
+                ..to.request(group, topics, partitions, execute)
             };
-            self.send_reset(request).await
+            // An older broker would ignore the field. Its plan has no counts.
+            let plan = self.send_reset(request(false)).await?;
+            if plan.changes.iter().any(|change| change.skipped.is_none()) {
+                let why = format!(
+                    "rewind group {group}: its broker is older than 0.6.0, and would also move it forward"
+                );
+                return Err(ClientError::new(ErrorCode::Unsupported, why));
+            }
+            if execute { self.send_reset(request(true)).await } else { Ok(plan) }
         })
     }
 

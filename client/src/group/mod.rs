@@ -130,7 +130,7 @@ impl Client {
         replace: bool,
     ) -> Result<GroupConsumer, ClientError> {
         let member = Member::start(self.clone(), config.clone(), replace);
-        let consumer = self.consumer(config.fetch.clone());
+        let consumer = Consumer::start(self.clone(), config.fetch.clone(), config.group.clone());
         let group = GroupConsumer {
             client: self.clone(),
             consumer,

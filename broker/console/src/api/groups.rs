@@ -11,7 +11,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::ErrorCode;
 
-use super::{Call, PAGE, Reply, lists, progress, records::position};
+use super::{Call, PAGE, Reply, dead_letters, lists, progress, records::position};
 
 /// `None` if the lag of any partition is unknown.
 fn lag(group: &GroupOverview) -> Option<i64> {
@@ -44,6 +44,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let name = group_name(call.text("name"))?;
     let group = call.broker.groups().group_overview(&call.ctx, &name).await?;
     let earlier = call.broker.statistics().earlier_lags(&call.ctx, &name).await?;
+    let dead_letters = Box::pin(dead_letters::rows(call, &group.dead_letters)).await?;
     let row = |p: &PartitionOverview| {
         json!({
             "topic": p.topic,
@@ -74,6 +75,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     Ok(json!({
         "longestStallMs": running.map(|p| p.stalled_ms).max(),
         "owner": group.owner,
+        "deadLetters": dead_letters,
         "lag": lag(&group),
         "members": members.collect::<Vec<_>>(),
         "failing": failing.iter().take(PAGE).copied().map(row).collect::<Vec<_>>(),
@@ -113,7 +115,7 @@ fn shifted_target(committed: Option<i64>, count: &str) -> Result<ResetTarget, Re
 }
 
 /// Shows what a reset would change, and changes it with `execute`. `topic` and `partition` select one partition, which
-/// `shiftBy` moves by a count.
+/// `shiftBy` moves by a count. With `rewindOnly`, no partition moves forward.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
     let described = call.broker.groups().group_overview(&call.ctx, &group).await?;
@@ -142,12 +144,24 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
         target,
         once: None,
         evict: false,
+        rewind_only: call.text("rewindOnly") == "true",
         execute,
     };
-    let changes = call.broker.groups().reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
+    let groups = call.broker.groups();
+    if request.rewind_only {
+        // An older coordinator would ignore the field. Its plan has no counts.
+        let plan = ResetRequest { execute: false, ..request.clone() };
+        let plan = groups.reset_offsets_at_coordinator(&call.ctx, plan).await?;
+        if plan.changes.iter().any(|c| c.skipped.is_none()) {
+            let why = "the group's broker is older than 0.6.0, and would also move it forward";
+            return Err(RequestError::new(ErrorCode::Unsupported, why));
+        }
+    }
+    let changes = groups.reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
+    let skipped: Option<u64> = changes.iter().map(|c| c.skipped).sum();
     let rows = changes
         .iter()
         .take(PAGE)
-        .map(|c| json!({ "topic": c.topic, "partition": c.partition, "from": c.from, "to": c.to }));
-    Ok(json!({ "rows": rows.collect::<Vec<_>>(), "total": changes.len() }))
+        .map(|c| json!({ "topic": c.topic, "partition": c.partition, "from": c.from, "to": c.to, "skipped": c.skipped }));
+    Ok(json!({ "rows": rows.collect::<Vec<_>>(), "total": changes.len(), "skipped": skipped }))
 }

@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 
 use super::{
-    Call, Reply,
+    Call, Reply, dead_letters,
     records::decode::{Row, decode_rows, whole_record},
 };
 
@@ -48,6 +48,11 @@ fn listed_row(listed: &ListedMessage) -> Row {
     row
 }
 
+/// The queue or the consumer group that gave a dead letter up.
+fn origin(listed: &ListedMessage) -> Option<&str> {
+    listed.message.dead_letter.as_ref().map(|dead| dead.queue.as_str())
+}
+
 async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, RequestError> {
     let (queue, from) = (call.text("name").to_owned(), optional(call.text("from")).map(str::to_owned));
     let request = BrowseQueueRequest { queue, from, max_messages, max_bytes: 0 };
@@ -58,8 +63,16 @@ async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, Request
 pub(super) async fn page(call: &Call<'_>) -> Reply {
     match read(call, PAGE_MESSAGES).await {
         Ok(page) => {
-            let rows =
-                page.messages.iter().map(|m| (schema_topic(call, &m.message), listed_row(m))).collect();
+            let origins = page.messages.iter().filter_map(origin).collect();
+            let groups = Box::pin(dead_letters::groups_among(call, origins)).await;
+            let mut rows = Vec::new();
+            for listed in &page.messages {
+                let mut row = listed_row(listed);
+                if origin(listed).is_some_and(|name| groups.contains(name)) {
+                    row.json["deadLetter"]["isOfGroup"] = json!(true);
+                }
+                rows.push((schema_topic(call, &listed.message), row));
+            }
             let rows = decode_rows(call, rows).await;
             Ok(json!({ "rows": rows, "next": page.next }))
         }

@@ -3,6 +3,7 @@
 
 mod caller;
 mod cluster;
+mod dead_letters;
 mod exchanges;
 mod groups;
 mod lists;
@@ -152,6 +153,8 @@ const ACTIONS: &[(&str, Handler)] = &[
     ("alter-queue", |call| Box::pin(settings::alter_queue(call))),
     ("purge", |call| Box::pin(queues::purge(call))),
     ("redrive", |call| Box::pin(queues::redrive(call))),
+    ("redrive-group", |call| Box::pin(dead_letters::redrive(call))),
+    ("create-dead-letter-queue", |call| Box::pin(dead_letters::create_queue(call))),
     ("redrive-messages", |call| Box::pin(messages::redrive(call))),
     ("delete-messages", |call| Box::pin(messages::delete(call))),
     ("pause", |call| Box::pin(queues::set_paused(call, true))),

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tidemill_partition_log::{Gap, OffsetSpec, StoredBatch};
-use tidemill_types::{Epoch, Offset, TopicId};
+use tidemill_types::{Epoch, GroupName, Offset, TopicId};
 
 use super::{produce::Record, transactions::Isolation};
 use crate::{error::RequestError, memory::ResponseCharge};
@@ -25,6 +25,8 @@ pub struct FetchRequest {
     pub isolation: Isolation,
     /// Allows small batches to be merged, which drops their producers and append times. Other brokers are never asked for that.
     pub merge_batches: bool,
+    /// The consumer group whose redriven records are included.
+    pub group: Option<GroupName>,
 }
 
 /// One partition of a fetch.

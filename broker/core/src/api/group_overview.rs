@@ -1,5 +1,7 @@
 //! A consumer group as any broker can show it.
 
+use std::collections::BTreeMap;
+
 use super::{GroupDescription, HandlerFailures};
 
 /// The members and the lag of a group.
@@ -11,6 +13,8 @@ pub struct GroupOverview {
     pub members: Vec<MemberOverview>,
     /// The partitions that it reads or has offsets for.
     pub partitions: Vec<PartitionOverview>,
+    /// The dead letters that it has written to each topic since its coordinator started.
+    pub dead_letters: BTreeMap<String, u64>,
 }
 
 /// One member of a group.
@@ -75,6 +79,7 @@ impl From<GroupDescription> for GroupOverview {
             owner: group.listing.summary.claim.map(|claim| claim.owner),
             members: members.collect(),
             partitions: partitions.collect(),
+            dead_letters: group.dead_letters,
         }
     }
 }

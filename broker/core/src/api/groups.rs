@@ -105,6 +105,8 @@ pub struct GroupDescription {
     pub partitions: Vec<PartitionProgress>,
     /// The failures of each member that has reported any since it joined.
     pub failures: BTreeMap<MemberId, HandlerFailures>,
+    /// The dead letters that it has written to each topic since its coordinator started.
+    pub dead_letters: BTreeMap<String, u64>,
 }
 
 /// How far a group has read one partition.
@@ -162,6 +164,8 @@ pub struct ResetRequest {
     pub once: Option<(String, String)>,
     /// Remove the group's members instead of failing if it has any.
     pub evict: bool,
+    /// Leave a partition as it is if the reset would move it forward.
+    pub rewind_only: bool,
     /// False only reports the changes.
     pub execute: bool,
 }
@@ -188,6 +192,8 @@ pub struct OffsetChange {
     pub from: Option<i64>,
     /// The offset after.
     pub to: Option<i64>,
+    /// The unread records that it skips. `None` if the coordinator is too old to count them.
+    pub skipped: Option<u64>,
 }
 
 /// The desired state of a group, declared by its owner.

@@ -1,4 +1,4 @@
-//! Tasks that move messages out of a dead-letter queue in the background.
+//! Moving messages out of a dead-letter queue, at once or by a task in the background.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +7,26 @@ use crate::error::RequestError;
 
 /// How many redrive tasks are kept for each queue.
 pub const MAX_REDRIVE_TASKS: u32 = 10;
+
+/// The result of a redrive. Brokers send it to each other, so the order of the fields is the format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redriven {
+    /// The messages that have moved.
+    pub moved: u64,
+    /// The time ran out before the end of the queue.
+    pub unfinished: bool,
+    /// The dead letters of the consumer group that cannot return to it.
+    pub refused: u64,
+    /// Why the first of those cannot.
+    pub refusal: Option<String>,
+}
+
+impl Redriven {
+    pub(crate) fn refuse(&mut self, count: u64, why: String) {
+        self.refused += count;
+        self.refusal.get_or_insert(why);
+    }
+}
 
 /// A queue that `QueueAdmin::redrive_source` has accepted as the source of a redrive task.
 #[derive(Clone, Copy, Debug)]

@@ -22,6 +22,8 @@ pub(super) struct ReadOptions {
     /// Otherwise the batches include redriven messages.
     pub(super) for_client: bool,
     pub(super) merge_batches: bool,
+    /// The number of the client's consumer group in redriven records.
+    pub(super) recipient: Option<u64>,
 }
 
 /// One partition of a fetch.
@@ -30,7 +32,9 @@ pub(super) struct Item {
     pub(super) isolation: Isolation,
     /// Whether batches of redriven messages are skipped.
     pub(super) hides_redriven: bool,
-    /// The offsets that its latest read has skipped for that reason.
+    /// Those with this recipient are not skipped.
+    pub(super) recipient: Option<u64>,
+    /// The offsets of the redriven messages that its latest read has skipped.
     pub(super) redriven: Vec<Range<Offset>>,
     /// Whether small batches are merged.
     pub(super) merges_batches: bool,
@@ -54,7 +58,7 @@ impl Item {
         reads: &Reads,
         ctx: &RequestContext,
         request: FetchPartition,
-        ReadOptions { isolation, for_client, merge_batches }: ReadOptions,
+        ReadOptions { isolation, for_client, merge_batches, recipient }: ReadOptions,
         last_topic: &mut LastTopic,
     ) -> Self {
         let state = open(reads, ctx, &request, last_topic);
@@ -65,7 +69,17 @@ impl Item {
             && topic.is_some_and(|topic| topic.merges_batches)
             && reads.metadata.known_level() >= MERGE_LEVEL;
         let (redriven, lag) = (Vec::new(), Lag::Tail);
-        Self { request, isolation, hides_redriven, redriven, merges_batches, lag, state, slow: None }
+        Self {
+            request,
+            isolation,
+            hides_redriven,
+            recipient,
+            redriven,
+            merges_batches,
+            lag,
+            state,
+            slow: None,
+        }
     }
 
     /// Starts loading what the consumer's next fetch will read here.

@@ -23,6 +23,7 @@ mod stream;
 
 use std::sync::Arc;
 
+pub(crate) use self::redriven::group_recipient;
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
 pub use self::{
     rotation::Rotation,

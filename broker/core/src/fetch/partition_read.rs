@@ -22,6 +22,7 @@ pub(super) struct Position {
     pub(super) offset: Offset,
     pub(super) isolation: Isolation,
     pub(super) hides_redriven: bool,
+    pub(super) recipient: Option<u64>,
     pub(super) merges_batches: bool,
 }
 
@@ -33,6 +34,7 @@ impl Position {
             offset: item.request.offset,
             isolation: item.isolation,
             hides_redriven: item.hides_redriven,
+            recipient: item.recipient,
             merges_batches: item.merges_batches,
         }
     }
@@ -62,13 +64,13 @@ pub(super) fn read(
 }
 
 async fn read_here(log: Arc<PartitionLog>, position: Position, max_bytes: usize) -> Outcome {
-    let Position { offset, isolation, hides_redriven, merges_batches, .. } = position;
+    let Position { offset, isolation, hides_redriven, recipient, merges_batches, .. } = position;
     let mut read = if merges_batches {
         log.read_merged(offset, max_bytes, isolation).await?
     } else {
         log.read_with(offset, max_bytes, isolation).await?
     };
-    let redriven = if hides_redriven { remove_redriven(&mut read.batches) } else { Vec::new() };
+    let redriven = if hides_redriven { remove_redriven(&mut read.batches, recipient) } else { Vec::new() };
     let savings = if merges_batches { merge(&mut read.batches) } else { Savings::default() };
     Ok(Found { read, redriven, savings })
 }

@@ -12,14 +12,14 @@ use tidemill_record::Limits;
 use tidemill_runtime::{bulk, work};
 
 use super::{
-    FetchSession, Reads, Rotation, SessionKey,
+    FetchSession, Reads, Rotation, SessionKey, group_recipient,
     items::{Item, ReadOptions},
     read::{self, Cutoff},
     records,
     room::Room,
 };
 use crate::{
-    access::{Patience, ReadTurn, RequestContext, Work},
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
     api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
     deadline::Deadline,
     error::RequestError,
@@ -115,7 +115,8 @@ impl Reads {
             let (max_bytes, until) = self.bounds(ctx, &request, session.partition_count(), false)?;
             session.begin(self, ctx);
             let FetchRequest { isolation, merge_batches, .. } = request;
-            let options = ReadOptions { isolation, for_client: !ctx.forwarded, merge_batches };
+            let options =
+                ReadOptions { isolation, for_client: !ctx.forwarded, merge_batches, recipient: None };
             let mut items = Items { all: Vec::new(), session: Some((&mut *session, options)), rotation };
             let mut room = Room::new(max_bytes, 0, self.node.pools().responses.empty(ctx.holder.as_ref()));
             self.fill(ctx, &mut items, next_turn(), &mut room, until, None).await?;
@@ -174,6 +175,9 @@ impl Reads {
     ) -> Result<FetchResponse, RequestError> {
         let count = request.partitions.len();
         RequestError::check_count("partitions", count, 1, limits::MAX_FETCH_PARTITIONS)?;
+        if let Some(group) = &request.group {
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+        }
         let (max_bytes, until) = self.bounds(ctx, &request, count, pacing.is_some())?;
         let (responses, holder) = (&self.node.pools().responses, ctx.holder.as_ref());
         let start = next_turn() % count;
@@ -181,6 +185,7 @@ impl Reads {
             isolation: request.isolation,
             for_client: for_client || request.decode,
             merge_batches: request.merge_batches && !request.decode,
+            recipient: request.group.as_ref().map(|group| group_recipient(group.as_str())),
         };
         let open = move |partitions: Vec<FetchPartition>| -> Vec<Item> {
             let mut topic = LastTopic::default();

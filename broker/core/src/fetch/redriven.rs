@@ -1,4 +1,4 @@
-//! Hides redriven messages from consumers. A redrive appends a message to its queue's topic again, for that queue alone.
+//! Hides redriven messages from consumers. A redrive appends a message to its topic again, for one queue or one consumer group.
 //!
 //! The owner hides them from its own clients. Another broker gets them, because it may be reading for the queue, and hides them
 //! itself if it is reading for a client. A compacted topic shows them, because they have replaced the earlier record of their key.
@@ -6,9 +6,9 @@
 use std::ops::Range;
 
 use tidemill_partition_log::StoredBatch;
-use tidemill_queue::REDRIVE_TO_HEADER;
+use tidemill_queue::{REDRIVE_TO_HEADER, stable_hash};
 use tidemill_record::{BatchHeader, Compression, Limits, Provenance, records};
-use tidemill_types::Offset;
+use tidemill_types::{GroupName, Offset};
 
 use super::Reads;
 use crate::api::FetchedPartition;
@@ -16,12 +16,24 @@ use crate::api::FetchedPartition;
 /// The digits of the largest 64-bit number.
 const MAX_DIGITS: usize = 20;
 
-/// Whether a redrive wrote the batch, and not a client that copied its header. Such a batch is not compressed and ends with the header, so no other is opened.
-fn is_redriven(batch: &StoredBatch) -> bool {
+/// The number that addresses redriven records to a consumer group. No name has a space, so it differs from that of a queue.
+pub(crate) fn group_recipient(group: &str) -> u64 {
+    stable_hash(format!("group {group}").as_bytes())
+}
+
+/// Whether a reader does not get the batch. `recipient` is the number of its group.
+///
+/// That holds if a redrive wrote it for somebody else, but not if a client has copied the header. A redrive's batch is not compressed
+/// and ends with the header, so no other is opened. A batch for a group has no other recipient.
+fn is_hidden(batch: &StoredBatch, recipient: Option<u64>) -> bool {
     let digits = batch.bytes.iter().rev().take(MAX_DIGITS).take_while(|byte| byte.is_ascii_digit()).count();
     // One byte, which is no digit, has the length of the header's value.
     let before_value = &batch.bytes[..batch.bytes.len().saturating_sub(digits + 1)];
     if digits == 0 || !before_value.ends_with(REDRIVE_TO_HEADER.as_bytes()) {
+        return false;
+    }
+    let value = &batch.bytes[batch.bytes.len() - digits..];
+    if recipient.is_some_and(|recipient| value == recipient.to_string().as_bytes()) {
         return false;
     }
     let is_plain = BatchHeader::parse(&batch.bytes)
@@ -38,10 +50,10 @@ fn is_redriven(batch: &StoredBatch) -> bool {
     true
 }
 
-/// Removes the batches that a redrive wrote, and returns their offsets.
-pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>) -> Vec<Range<Offset>> {
+/// Removes the batches that a redrive wrote for others than `recipient`, and returns their offsets.
+pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>, recipient: Option<u64>) -> Vec<Range<Offset>> {
     let mut removed: Vec<Range<Offset>> = Vec::new();
-    for batch in batches.extract_if(.., |batch| is_redriven(batch)) {
+    for batch in batches.extract_if(.., |batch| is_hidden(batch, recipient)) {
         let last = BatchHeader::parse(&batch.bytes).map_or(0, |header| header.last_offset_delta);
         let end = Offset(batch.base_offset.0 + i64::from(last) + 1);
         match removed.last_mut() {
@@ -53,12 +65,13 @@ pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>) -> Vec<Range<Offse
 }
 
 impl Reads {
-    /// Removes the redriven messages from the batches that this broker has fetched for a client.
-    pub(crate) fn hide_redriven(&self, found: &mut FetchedPartition) {
-        if self.metadata.topic(&found.topic).is_ok_and(|topic| topic.compacted) {
+    /// Removes the redriven messages from the batches that this broker has fetched for a client, except those for its `group`.
+    pub(crate) fn hide_redriven(&self, found: &mut FetchedPartition, group: Option<&GroupName>) {
+        if found.batches.is_empty() || self.metadata.topic(&found.topic).is_ok_and(|topic| topic.compacted) {
             return;
         }
-        found.batches.retain(|batch| !is_redriven(batch));
+        let recipient = group.map(|group| group_recipient(group.as_str()));
+        found.batches.retain(|batch| !is_hidden(batch, recipient));
     }
 }
 
@@ -83,10 +96,19 @@ mod tests {
     #[test]
     fn only_a_batch_of_nothing_but_redriven_messages_is_hidden() {
         let (short, long) = ((REDRIVE_TO_HEADER, "7"), (REDRIVE_TO_HEADER, "18446744073709551615"));
-        assert!(is_redriven(&batch(&[short])) && is_redriven(&batch(&[short, long])));
+        assert!(is_hidden(&batch(&[short]), None) && is_hidden(&batch(&[short, long]), None));
         for visible in [[("a", "7"), long], [long, ("a", "7")], [long, ("my-tidemill-redrive-to", "7")]] {
-            assert!(!is_redriven(&batch(&visible)), "{visible:?}");
+            assert!(!is_hidden(&batch(&visible), None), "{visible:?}");
         }
+    }
+
+    #[test]
+    fn only_its_group_gets_a_redriven_batch() {
+        // The number is stored in records.
+        assert_eq!(group_recipient("billing"), 16_883_309_920_172_448_607);
+        let redriven = batch(&[(REDRIVE_TO_HEADER, &group_recipient("billing").to_string())]);
+        let readers = [Some(group_recipient("billing")), Some(group_recipient("audit")), None];
+        assert_eq!(readers.map(|reader| is_hidden(&redriven, reader)), [false, true, true]);
     }
 
     #[test]
@@ -94,7 +116,7 @@ mod tests {
         let (hidden, visible) = (batch(&[(REDRIVE_TO_HEADER, "7"); 2]), batch(&[("a", "7")]));
         let at = |offset, batch: &StoredBatch| StoredBatch { base_offset: Offset(offset), ..batch.clone() };
         let mut batches = vec![at(0, &hidden), at(2, &hidden), at(4, &visible), at(5, &hidden)];
-        assert_eq!(remove_redriven(&mut batches), [Offset(0)..Offset(4), Offset(5)..Offset(7)]);
+        assert_eq!(remove_redriven(&mut batches, None), [Offset(0)..Offset(4), Offset(5)..Offset(7)]);
         assert_eq!(batches, [at(4, &visible)]);
     }
 }

@@ -194,6 +194,7 @@ mod tests {
         offset: Offset(0),
         isolation: Isolation::ReadCommitted,
         hides_redriven: true,
+        recipient: None,
         merges_batches: true,
     };
 
@@ -227,6 +228,7 @@ mod tests {
         start(&reads, POSITION, 5).unwrap().finished().await;
         assert!(reads.find(Position { merges_batches: false, ..POSITION }).is_none());
         assert!(reads.find(Position { hides_redriven: false, ..POSITION }).is_none());
+        assert!(reads.find(Position { recipient: Some(7), ..POSITION }).is_none());
         assert!(reads.find(POSITION).is_some());
     }
 

@@ -8,7 +8,7 @@ use tidemill_types::{GroupName, PartitionId, StartAt};
 
 use super::{Groups, find::group_error, lag::partition_lag, machine::GroupMachine, readers::Readers};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::{GroupDescription, PartitionProgress},
     error::RequestError,
 };
@@ -60,7 +60,9 @@ impl Groups {
                 .filter_map(|(id, report)| Some((id.clone(), report.failures.take()?)))
                 .collect();
             let partitions = self.progress(ctx, group, Readers::of(&state, reports), tracked, start_at).await;
-            Ok(GroupDescription { listing: self.listing(summary), state, partitions, failures })
+            let mut dead_letters = self.node.metrics().group_dead_letters.of(group);
+            dead_letters.retain(|topic, _| may_describe(ctx, Resource::Topic(topic)));
+            Ok(GroupDescription { listing: self.listing(summary), state, partitions, failures, dead_letters })
         })
     }
 

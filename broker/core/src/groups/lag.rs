@@ -36,6 +36,7 @@ pub(crate) async fn watch(groups: Arc<Groups>) {
 
 async fn update(groups: &Groups) {
     groups.stalls.lock().prune();
+    groups.prune_dead_letter_counts().await;
     let most = usize::try_from(groups.node.config().group_lag_series).unwrap_or(usize::MAX);
     if most == 0 {
         return;

@@ -6,6 +6,7 @@ pub(crate) mod classic;
 mod commit;
 mod configure;
 mod copies;
+pub(crate) mod dead_letters;
 mod declare;
 mod describe;
 pub(crate) mod figures;

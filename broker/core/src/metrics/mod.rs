@@ -2,6 +2,7 @@
 
 pub(crate) mod bucket;
 mod compaction;
+mod dead_letters;
 mod declare;
 pub(crate) mod exchanges;
 pub(crate) mod lag;
@@ -28,7 +29,10 @@ use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Hist
 use tidemill_runtime::{Metrics, background::Background};
 
 pub(crate) use self::queues::Counted;
-use self::{compaction::CompactionMetrics, declare::declare_metrics, lag::LagMetrics, memory::MemoryMetrics};
+use self::{
+    compaction::CompactionMetrics, dead_letters::DeadLetterMetrics, declare::declare_metrics,
+    lag::LagMetrics, memory::MemoryMetrics,
+};
 use crate::{access::metrics::AccessMetrics, memory::Memory};
 
 declare_metrics! {
@@ -94,6 +98,7 @@ declare_metrics! {
         pub(crate) compaction: CompactionMetrics;
         pub(crate) tier: tier::TierMetrics;
         pub(crate) lag: LagMetrics;
+        pub(crate) group_dead_letters: DeadLetterMetrics;
         pub(crate) transactions: transactions::TransactionMetrics;
         pub(crate) queues: queues::QueueMetrics;
         pub(crate) exchanges: exchanges::ExchangeMetrics;
@@ -137,6 +142,7 @@ impl BrokerMetrics {
             self.compaction.fill(r);
             self.tier.fill(r);
             self.lag.fill(r);
+            self.group_dead_letters.fill(r);
             self.transactions.fill(r);
             self.queues.fill(r);
             self.exchanges.fill(r);

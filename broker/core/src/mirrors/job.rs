@@ -149,7 +149,7 @@ impl MirrorJob {
             let found =
                 router.call(&round_context(), &owner, request, reads.as_ref()).await?.into_iter().next();
             let mut found = found.ok_or_else(|| RequestError::unexpected_response("read records"))?;
-            reads.hide_redriven(&mut found);
+            reads.hide_redriven(&mut found, None);
             found.error.take().map_or(Ok(found), Err)
         })
     }

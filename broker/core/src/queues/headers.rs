@@ -8,7 +8,10 @@ use tidemill_routing::{CC_HEADER, DEATHS_HEADER, EXCHANGE_HEADER};
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use super::original::{self, FIRST_KEY};
-use crate::api::{DeadLetter, Header, Record};
+use crate::{
+    api::{DeadLetter, Header, Record},
+    fetch::group_recipient,
+};
 
 pub(crate) const PREFIX: &str = tidemill_record::RESERVED_PREFIX;
 /// Precedes the name of a client's copy of a broker header while a queue reads the record. It is never stored.
@@ -136,6 +139,14 @@ pub(super) fn dead_letter(record: &Stored) -> Option<DeadLetter> {
         reason: text(record, REASON)?.to_owned(),
         error: text(record, LAST_ERROR).map(str::to_owned),
     })
+}
+
+/// The partition that a dead letter returns to, if `reason` is a redrive to the consumer group that gave it up.
+pub(super) fn group_partition(record: &Stored, reason: Reason) -> Option<u32> {
+    let Reason::Redrive { queue: recipient, .. } = reason else { return None };
+    dead_letter(record)
+        .filter(|origin| group_recipient(&origin.queue) == recipient)
+        .map(|origin| origin.partition)
 }
 
 /// The partition that messages are moved from.

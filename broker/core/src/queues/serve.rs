@@ -8,13 +8,13 @@ use super::{
     calls::changes::HOLD,
     calls::requests::{
         Account, AcquireShare, Admit, Append, AwaitChange, Browse, CatchUp, CloseMove, CopyProgress,
-        CopyStarts, CountRefused, DeleteChosen, DeleteTemporary, Describe, FindKeys, Forget, GiveBack,
-        GroupUsage, Inspect, LocalHandler, Measure, Needed, NoteStream, OpenShare, OtherHandlers, Peek,
-        PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare, ReadWork, Receive,
-        Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, TakeNotices,
-        UpdateLink, WriteMove,
+        CopyStarts, CountDeadLetter, CountRefused, DeleteChosen, DeleteTemporary, Describe, FindKeys, Forget,
+        GiveBack, GroupReach, GroupUsage, Inspect, LocalHandler, Measure, Needed, NoteStream, OpenShare,
+        OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare,
+        ReadWork, Receive, Redrive, RedriveChosen, RedriveToGroup, ReleaseShare, ResetShare, Settle,
+        SettleShare, StoreRecord, TakeNotices, UpdateLink, WriteMove,
     },
-    coordinator::maintain::PurgeScope,
+    coordinator::{maintain::PurgeScope, redrive::Destination},
     machines::reports::Report,
     parts::Queues,
 };
@@ -56,7 +56,11 @@ handle_requests! {
     Purge => |_| { queues.coordinator().purge(ctx, &queue, PurgeScope::All).await }
 
     Redrive => |Redrive { destination, max }| {
-        queues.coordinator().redrive(ctx, &queue, destination, max).await
+        Ok(queues.coordinator().redrive(ctx, &queue, &Destination::Queue(destination), max).await?.moved)
+    }
+
+    RedriveToGroup => |RedriveToGroup { group, partitions, max }| {
+        queues.coordinator().redrive(ctx, &queue, &Destination::Group(group, partitions), max).await
     }
 
     Needed => |Needed(id)| { queues.machines().activity(&queue, ctx.deadline).await?.needed(ctx, id).await }
@@ -161,6 +165,12 @@ handle_requests! {
     }
 
     GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }
+
+    GroupReach => |GroupReach(group)| { queues.base().groups.reach(ctx, &group).await }
+
+    CountDeadLetter => |CountDeadLetter { group, topic }| {
+        queues.base().groups.count_dead_letter(ctx, &group, &topic).await
+    }
 
     CatchUp => |CatchUp(session)| {
         queues.temporary().follow_policies();

@@ -3,12 +3,13 @@
 use tidemill_broker_core::{
     RequestError,
     api::{FetchPartition, FetchRequest, FetchedPartition, FoundOffset, Isolation, OffsetQuery},
+    names::group_name,
 };
 use tidemill_partition_log::{Gap, GapKind, OffsetSpec, StoredBatch};
 use tidemill_proto::v1::{self, list_offsets_partition::At};
 use tidemill_types::{Epoch, Offset};
 
-use super::{error, record, topic_id};
+use super::{error, optional, record, topic_id};
 
 pub(crate) fn isolation(wire: i32) -> Result<Isolation, RequestError> {
     match v1::Isolation::try_from(wire) {
@@ -42,6 +43,7 @@ pub(crate) fn request(r: v1::FetchRequest) -> Result<FetchRequest, RequestError>
         decode: r.as_records,
         isolation: isolation(r.isolation)?,
         merge_batches: false,
+        group: optional(r.group.as_str()).map(group_name).transpose()?,
     })
 }
 

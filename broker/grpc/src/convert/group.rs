@@ -79,6 +79,11 @@ pub(crate) fn description(
         members: members.collect(),
         offsets: d.partitions.into_iter().map(progress).collect(),
         declaration: declaration(d.state.declared),
+        dead_letters: d
+            .dead_letters
+            .into_iter()
+            .map(|(topic, written)| v1::GroupDeadLetters { topic, written })
+            .collect(),
     }
 }
 
@@ -107,6 +112,7 @@ pub(crate) fn overview(d: v1::DescribeGroupResponse) -> GroupOverview {
         owner: d.summary.and_then(|s| s.claim).map(|claim| claim.owner),
         members: members.collect(),
         partitions: partitions.collect(),
+        dead_letters: d.dead_letters.into_iter().map(|dead| (dead.topic, dead.written)).collect(),
     }
 }
 

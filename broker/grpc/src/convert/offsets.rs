@@ -94,6 +94,7 @@ pub(crate) fn reset_request(r: v1::ResetOffsetsRequest) -> Result<ResetRequest, 
         target,
         once,
         evict: r.evict,
+        rewind_only: r.rewind_only,
         execute: r.execute,
     })
 }
@@ -104,6 +105,7 @@ pub(crate) fn reset_result(r: ResetResult) -> v1::ResetOffsetsResponse {
         partition: c.partition,
         from: c.from.unwrap_or(-1),
         to: c.to.unwrap_or(-1),
+        skipped: c.skipped,
     });
     v1::ResetOffsetsResponse { changes: changes.collect(), executed: r.executed, already: r.already }
 }

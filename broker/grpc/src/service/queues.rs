@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tidemill_broker_core::{
     Broker, BrokerSlot, RequestContext, RequestError,
-    api::{BrowseQueueRequest, SettleRequest, Settlement},
+    api::{BrowseQueueRequest, Redriven, SettleRequest, Settlement},
 };
 use tidemill_proto::v1::{self, queues_server::Queues};
 use tonic::{Request, Response, Status, Streaming};
@@ -198,15 +198,20 @@ impl Queues for QueuesService {
         request: Request<v1::RedriveQueueRequest>,
     ) -> Reply<v1::RedriveQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let moved = broker.queues().admin().redrive_queue(
-            &ctx,
-            &r.name,
-            optional(r.destination.as_str()),
-            optional(r.max_messages),
-        );
-        let moved = moved.await.map_err(status)?;
-        let remaining = broker.queues().admin().count_remaining(&ctx, &r.name).await;
-        reply(Ok(v1::RedriveQueueResponse { moved, remaining }))
+        let (admin, max) = (broker.queues().admin(), optional(r.max_messages));
+        let result = match (optional(r.group.as_str()), optional(r.destination.as_str())) {
+            (Some(_), Some(_)) => {
+                Err(RequestError::invalid_because("destination", "group is set too", "only one of them"))
+            }
+            (Some(group), None) => admin.redrive_to_group(&ctx, &r.name, group, max).await,
+            (None, destination) => {
+                let moved = admin.redrive_queue(&ctx, &r.name, destination, max).await;
+                moved.map(|moved| Redriven { moved, ..Redriven::default() })
+            }
+        };
+        let Redriven { moved, unfinished, refused, refusal } = result.map_err(status)?;
+        let (remaining, refusal) = (admin.count_remaining(&ctx, &r.name).await, refusal.unwrap_or_default());
+        reply(Ok(v1::RedriveQueueResponse { moved, remaining, unfinished, refused, refusal }))
     }
 
     async fn peek_messages(

@@ -1,5 +1,6 @@
 //! `tidemill group`.
 
+mod dead_letters;
 mod offsets;
 mod reset;
 mod retention;
@@ -12,6 +13,7 @@ use clap::Subcommand;
 use tidemill_cli_common::{connect, error::CliError, global::Global, table::Output};
 use tidemill_client::{Client, ResetTo};
 
+use self::reset::Options;
 use crate::{
     confirm::Confirm,
     stats::{self, GroupListArgs, View},
@@ -22,7 +24,7 @@ use crate::{
 pub enum GroupCommand {
     /// List consumer groups.
     List(GroupListArgs),
-    /// Show a group's members, assignments, committed offsets and lag.
+    /// Show a group's members, assignments, committed offsets, lag and dead letters.
     Describe {
         /// Group name.
         name: String,
@@ -57,6 +59,9 @@ pub enum GroupCommand {
         /// partition. [default: required without --to]
         #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to")]
         shift_by: Option<i64>,
+        /// Leave a partition as it is if the reset would move it forward, so that no unprocessed record is skipped.
+        #[arg(long)]
+        rewind_only: bool,
         /// Apply the change instead of showing the plan. On a terminal, this asks for confirmation.
         #[arg(long)]
         execute: bool,
@@ -153,21 +158,55 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
             GroupCommand::Alter { name, offsets_retention } => {
                 retention::alter(&groups, &name, offsets_retention).await
             }
-            GroupCommand::Reset { name, topics, partitions, to, shift_by, execute, confirm, output } => {
+            GroupCommand::Reset {
+                name,
+                topics,
+                partitions,
+                to,
+                shift_by,
+                rewind_only,
+                execute,
+                confirm,
+                output,
+            } => {
                 let to = match to {
                     Some(to) => to,
                     None => shift::plan(&client, &name, &topics, &partitions, shift_by.unwrap_or(0)).await?,
                 };
-                reset::run(&client, &name, &topics, &partitions, &to, (execute, confirm, output)).await
+                reset::run(
+                    &client,
+                    &name,
+                    &topics,
+                    &partitions,
+                    &to,
+                    Options { rewind_only, execute, confirm, output },
+                )
+                .await
             }
             GroupCommand::Delete { name, confirm } => delete(&client, &name, confirm).await,
             GroupCommand::DeleteOffsets { name, topics, confirm, output } => {
-                reset::run(&client, &name, &topics, &[], &ResetTo::Remove, (true, confirm, output)).await
+                reset::run(
+                    &client,
+                    &name,
+                    &topics,
+                    &[],
+                    &ResetTo::Remove,
+                    Options { rewind_only: false, execute: true, confirm, output },
+                )
+                .await
             }
             GroupCommand::Export { name } => offsets::export(&client, &name).await,
             GroupCommand::Import { name, execute, confirm, output, .. } => {
                 let to = offsets::parse(&input.unwrap_or_default())?;
-                reset::run(&client, &name, &[], &[], &to, (execute, confirm, output)).await
+                reset::run(
+                    &client,
+                    &name,
+                    &[],
+                    &[],
+                    &to,
+                    Options { rewind_only: false, execute, confirm, output },
+                )
+                .await
             }
         }
     })

@@ -7,13 +7,38 @@ use tidemill_cli_common::{
     from, output,
     table::{self, Output, Row},
 };
-use tidemill_client::{Client, ErrorCode, ResetTo, Start};
+use tidemill_client::{Client, ErrorCode, ResetTo, Start, v1};
 
 use super::retention;
 use crate::confirm::Confirm;
 
 /// Partitions listed before the question.
 const LISTED: usize = 20;
+
+/// The flags of a reset.
+#[derive(Clone, Copy)]
+pub(super) struct Options {
+    pub(super) rewind_only: bool,
+    pub(super) execute: bool,
+    pub(super) confirm: Confirm,
+    pub(super) output: Output,
+}
+
+/// The unprocessed records that a change skips. An older broker does not count them, so the offsets have to do.
+fn skipped(change: &v1::OffsetChange) -> u64 {
+    change.skipped.unwrap_or_else(|| u64::try_from(change.to - change.from.max(0)).unwrap_or(0))
+}
+
+/// What the changes skip, in words, unless that is nothing.
+fn skips(changes: &[v1::OffsetChange]) -> Option<String> {
+    let records: u64 = changes.iter().map(skipped).sum();
+    let partitions = changes.iter().filter(|change| skipped(change) > 0).count();
+    let plural = |is_one: bool| if is_one { "" } else { "s" };
+    (records > 0).then(|| {
+        let (r, p) = (plural(records == 1), plural(partitions == 1));
+        format!("skips {records} record{r} that the group has not processed, in {partitions} partition{p}")
+    })
+}
 
 /// Parses `--to`. A number with a sign looks like a distance, and as an offset it would rewind the group.
 pub(super) fn parse_target(text: &str) -> Result<ResetTo, String> {
@@ -37,7 +62,7 @@ pub(super) async fn run(
     topics: &[String],
     partitions: &[u32],
     to: &ResetTo,
-    options: (bool, Confirm, Output),
+    options: Options,
 ) -> Result<(), CliError> {
     match Box::pin(change(client, name, topics, partitions, to, options)).await {
         Ok(()) => Ok(()),
@@ -66,11 +91,16 @@ async fn change(
     topics: &[String],
     partitions: &[u32],
     to: &ResetTo,
-    (execute, confirm, form): (bool, Confirm, Output),
+    Options { rewind_only, execute, confirm, output: form }: Options,
 ) -> Result<(), CliError> {
     let groups = client.groups();
     let reset = async |execute: bool| {
-        groups.reset(name, topics, partitions, to, execute).await.map_err(|e| match (e.code, topics, to) {
+        let response = if rewind_only {
+            groups.rewind(name, topics, partitions, to, execute)
+        } else {
+            groups.reset(name, topics, partitions, to, execute)
+        };
+        response.await.map_err(|e| match (e.code, topics, to) {
             (_, _, ResetTo::Exact(_)) => failed(&e),
             (Some(ErrorCode::InvalidArgument), [], _) => {
                 failed(&e).help("name the topics to reset with --topic")
@@ -81,13 +111,19 @@ async fn change(
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     if execute && confirm.is_needed() {
         let mut lost = reset(false).await?.changes;
-        lost.retain(|change| change.from >= 0 && change.from != change.to);
+        lost.retain(|change| (change.from >= 0 && change.from != change.to) || skipped(change) > 0);
+        // The list may be cut, so the partitions that skip most come first.
+        lost.sort_by_key(|change| std::cmp::Reverse(skipped(change)));
         for c in lost.iter().take(LISTED) {
-            output::note(&format!("{}/{}: {} -> {}", c.topic, c.partition, c.from, known(c.to)));
+            output::note(&format!("{}/{}: {} -> {}", c.topic, c.partition, known(c.from), known(c.to)));
         }
         if !lost.is_empty() {
             let verb = if matches!(to, ResetTo::Remove) { "deletes" } else { "replaces" };
-            confirm.ask(format!("this {verb} {} committed offsets of group {name}", lost.len())).await?;
+            let replaced = lost.iter().filter(|change| change.from >= 0).count();
+            let replaces =
+                (replaced > 0).then(|| format!("{verb} {replaced} committed offsets of group {name}"));
+            let effects: Vec<String> = replaces.into_iter().chain(skips(&lost)).collect();
+            confirm.ask(format!("this {}", effects.join(", and "))).await?;
         }
     }
     let done = reset(execute).await?;
@@ -97,16 +133,24 @@ async fn change(
         .iter()
         .map(|c| Row {
             name: format!("{}/{}", c.topic, c.partition),
-            columns: vec![c.topic.clone(), c.partition.to_string(), known(c.from), known(c.to)],
+            columns: vec![
+                c.topic.clone(),
+                c.partition.to_string(),
+                known(c.from),
+                known(c.to),
+                skipped(c).to_string(),
+            ],
             wide: Vec::new(),
             json: json!({
                 "topic": c.topic, "partition": c.partition, "from": or_null(c.from), "to": or_null(c.to),
-                "executed": done.executed,
+                "executed": done.executed, "skipped": skipped(c),
             }),
         })
         .collect();
-    table::print(form, &["TOPIC", "PARTITION", "FROM", "TO"], &[], rows)?;
+    table::print(form, &["TOPIC", "PARTITION", "FROM", "TO", "SKIPPED"], &[], rows)?;
+    output::warn(skips(&done.changes).map(|skips| format!("this {skips}")));
     if let ResetTo::Offset(offset) = to
+        && !rewind_only
         && !done.changes.is_empty()
         && done.changes.iter().all(|change| change.to < *offset)
     {

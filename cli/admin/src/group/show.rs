@@ -12,7 +12,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
-use super::retention;
+use super::{dead_letters, retention};
 use crate::{progress, queue};
 
 /// Queues that `list` describes at once.
@@ -141,6 +141,8 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         text += &table::columns(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"], offsets);
     }
     text += &progress::of_group(&d);
+    let (dead_text, dead_letters) = Box::pin(dead_letters::describe(client, name, &d.dead_letters)).await;
+    text += &dead_text;
     let parts = |all: &[v1::AssignedPartition]| -> Vec<Value> {
         all.iter().map(|p| json!({"topic": p.topic, "partition": p.partition})).collect()
     };
@@ -148,6 +150,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let value = json!({
         "name": s.name, "state": s.state, "assignor": s.assignor, "epoch": s.epoch,
         "coordinator": s.coordinator, "lag": total, "offsetsRetentionMs": retention.and_then(|(_, ms)| ms),
+        "deadLetters": dead_letters,
         "members": d.members.iter().map(|m| json!({
             "id": m.id, "instance": m.instance, "client": m.client, "epoch": m.epoch, "away": m.away,
             "zone": (!m.zone.is_empty()).then_some(&m.zone),

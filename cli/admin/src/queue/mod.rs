@@ -3,6 +3,7 @@
 mod chosen;
 pub(crate) mod losses;
 pub(crate) mod numbers;
+pub(crate) mod on_topic;
 mod peek;
 mod receive;
 mod redrive;
@@ -13,7 +14,7 @@ mod work;
 
 use std::{collections::HashMap, time::Duration};
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
@@ -104,13 +105,17 @@ pub enum Request {
     },
     /// Remove all messages from a queue. On a terminal, this asks for confirmation.
     Purge(Confirmed),
-    /// Move messages from a dead-letter queue back to the queues that gave them up.
+    /// Move messages from a dead-letter queue back to the queues that gave them up, or with --group to a consumer group.
     Redrive {
         /// Name of the dead-letter queue.
         name: String,
         /// Move them to this queue instead. [default: each message's origin]
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
+        /// Move only the dead letters of this consumer group, to the ends of their original partitions. No other reader gets them.
+        /// [default: the dead letters of queues]
+        #[arg(long, value_name = "GROUP", conflicts_with_all = ["to", "message"], value_parser = NonEmptyStringValueParser::new())]
+        group: Option<String>,
         /// Maximum number of messages to move. [default: all]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
@@ -227,6 +232,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         Request::Redrive { name, to, message, .. } if !message.is_empty() => {
             chosen::redrive(&queues, &name, message, to.as_deref()).await
         }
+        Request::Redrive { name, group: Some(group), max, .. } => {
+            redrive::to_group(&queues, &name, &group, max).await
+        }
         Request::Redrive { name, to, max, .. } => redrive::run(&queues, &name, to.as_deref(), max).await,
         Request::DeleteMessages(args) => chosen::delete(&queues, args).await,
         Request::Pause { name } => {
@@ -305,5 +313,17 @@ impl Confirmed {
 
 /// Runs a command that makes one request.
 pub fn run(global: &Global, host: &VirtualHost, request: Request) -> Result<(), CliError> {
-    connect::run(global, |client| Box::pin(execute(client, host, request)))
+    // The commands with which somebody looks for a group's dead letters.
+    let maybe_topic = match &request {
+        Request::Peek(peek::PeekArgs { name, .. })
+        | Request::Describe { name, .. }
+        | Request::Redrive { name, .. } => Some(name.clone()),
+        _ => None,
+    };
+    connect::run(global, |client| async move {
+        match (Box::pin(execute(client.clone(), host, request)).await, maybe_topic) {
+            (Err(error), Some(name)) => Err(Box::pin(on_topic::explain(&client, &name, error)).await),
+            (result, _) => result,
+        }
+    })
 }

@@ -12,6 +12,38 @@ async fn counts(queues: &Queues, name: &str) -> Result<v1::QueueCounts, CliError
     Ok(super::look_up(queues, name).await?.counts.unwrap_or_default())
 }
 
+/// Fails if it leaves dead letters of the group behind, other than leased ones.
+pub(super) async fn to_group(
+    queues: &Queues,
+    name: &str,
+    group: &str,
+    max: Option<u64>,
+) -> Result<(), CliError> {
+    let v1::RedriveQueueResponse { moved, refused, refusal, .. } =
+        queues.redrive_to_group(name, group, max).await?;
+    output::print(&format!("queue {name}: {moved} messages moved to group {group}\n"))?;
+    if moved > 0 {
+        output::note(
+            "Kafka consumers and Rust clients before 0.6.0 pass over redriven records, so keep them out of the group",
+        );
+    }
+    let after = counts(queues, name).await?;
+    if after.in_flight > 0 && max.is_none_or(|max| moved < max) {
+        output::note(&format!("warning: {} messages are leased, and were not moved", after.in_flight));
+    }
+    if refused > 0 {
+        let why = format!("{refused} dead letters of group {group} were not moved: {refusal}");
+        return Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState)
+            .help("they stay in the queue; remove the cause, or run the consumer on the dead-letter topic with another group"));
+    }
+    if moved == 0 && waiting(&after) > 0 {
+        output::note(&format!(
+            "no waiting message is from this group; `tidemill queue peek {name} -o json` shows their origins"
+        ));
+    }
+    Ok(())
+}
+
 /// Fails if it leaves messages behind that it was asked to move.
 pub(super) async fn run(
     queues: &Queues,
@@ -34,6 +66,6 @@ pub(super) async fn run(
         "{left} messages were not moved: their queue is at its length limit, they have no queue to return to, they would expire there before its delay ends, or its topic is compacted or refuses them"
     );
     Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState).help(
-        "repeat the command when their queue has room, name a destination with --to, or receive the messages",
+        "repeat the command when their queue has room, name a destination with --to, add --group for a consumer group's dead letters, or receive the messages",
     ))
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemill_partition_log::{Gap, GapKind, StoredBatch};
 use tidemill_record::{Compression, Limits};
-use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter};
+use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, RecordFilter};
 
 use super::chunk::{Chunk, codec_of, is_compressed};
 use crate::{
@@ -30,6 +30,8 @@ pub(super) type Wanted = (PartitionId, Arc<str>, Offset);
 /// How a fetch reads.
 pub(super) struct FetchTerms {
     pub(super) isolation: Isolation,
+    /// The consumer group whose redriven records are included.
+    pub(super) group: Option<GroupName>,
     /// `None` keeps every record.
     pub(super) filter: Option<Arc<RecordFilter>>,
     /// A partition's batches are not opened if all of them have one of these compressions. It must be empty with a filter.
@@ -45,6 +47,7 @@ impl FetchTerms {
     pub(super) fn new(isolation: Isolation) -> Self {
         Self {
             isolation,
+            group: None,
             filter: None,
             stored_codecs: Vec::new(),
             max_bytes: MAX_BYTES,
@@ -175,7 +178,7 @@ async fn read(
     };
     let (mut parts, mut fetched) = (Vec::new(), Fetched::default());
     for ((id, topic, from), mut found) in wanted.iter().zip(found) {
-        messages.reads.hide_redriven(&mut found);
+        messages.reads.hide_redriven(&mut found, terms.group.as_ref());
         let end = match terms.isolation {
             Isolation::ReadCommitted => found.last_stable_offset,
             Isolation::ReadUncommitted => found.high_watermark,

@@ -53,17 +53,18 @@ impl Messages {
         })
     }
 
-    /// The committed record at an offset, or `None` if there is none that a consumer could read. It retries through failovers,
+    /// The committed record at an offset, or `None` if there is none that the group could read. It retries through failovers,
     /// and while the record's transaction is open.
     pub(crate) fn read_record<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
+        group: &'a GroupName,
         topic: &'a Topic,
         id: PartitionId,
         offset: Offset,
     ) -> BoxFuture<'a, Result<Option<StoredRecord>, RequestError>> {
         Box::pin(async move {
-            let attempt = |_: bool| read_once(self, ctx, topic, id, offset);
+            let attempt = |_: bool| read_once(self, ctx, group, topic, id, offset);
             ctx.deadline
                 .bound(RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.node.stopping(), attempt))
                 .await?
@@ -74,13 +75,19 @@ impl Messages {
 async fn read_once(
     messages: &Arc<Messages>,
     ctx: &RequestContext,
+    group: &GroupName,
     topic: &Topic,
     id: PartitionId,
     offset: Offset,
 ) -> Result<Option<StoredRecord>, RequestError> {
     let owner = messages.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?;
     // The first batch is always returned whole.
-    let terms = FetchTerms { max_bytes: 1, max_wait_ms: 0, ..FetchTerms::new(Isolation::ReadCommitted) };
+    let terms = FetchTerms {
+        group: Some(group.clone()),
+        max_bytes: 1,
+        max_wait_ms: 0,
+        ..FetchTerms::new(Isolation::ReadCommitted)
+    };
     let wanted = [(id, topic.name.clone(), offset)];
     let mut fetched = Box::pin(fetch(messages, ctx, &owner, &wanted, &terms)).await?;
     if let Some((_, error)) = fetched.failed.pop() {

@@ -9,6 +9,7 @@ mod inspect;
 mod mirrored;
 mod pause;
 mod redrive;
+mod redrive_group;
 mod restored;
 mod stored;
 mod topic_deletion;

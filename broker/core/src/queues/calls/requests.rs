@@ -1,6 +1,6 @@
 //! The requests between brokers about queues. Their handlers are in `queues/serve.rs`, because they use the parts that send them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use tidemill_queue::{
@@ -20,8 +20,9 @@ use super::{
 use crate::{
     api::{
         AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
-        Record, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
+        Record, Redriven, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
     },
+    groups::dead_letters::Reach,
     peers::Service,
     produce::{Measured, MoveTerms},
     queues::{position::Position, receipt::Receipt},
@@ -35,6 +36,9 @@ pub(crate) const TO_FIFO_TOPIC: u8 = 64;
 
 /// The feature level of [`WriteMove`] and [`CloseMove`].
 pub(in crate::queues) const MOVES_LEVEL: u32 = 16;
+
+/// The feature level from which dead letters can be redriven to a consumer group. An older broker would hide them from it.
+pub(in crate::queues) const GROUP_REDRIVE_LEVEL: u32 = 19;
 
 /// Runs every request on this broker.
 pub(in crate::queues) trait LocalHandler: QueueHandlers + OtherHandlers {}
@@ -199,6 +203,10 @@ declare_requests! {
     /// Reports that a stream of a named worker is still open, or has ended. An older broker refuses it as malformed.
     NoteStream { worker: String, stream: u64, is_open: bool } -> ()
     where tag = [29], response_tag = [0], target = Queue(queue), level = 0, repeatable = true
+
+    /// As [`Redrive`], for the dead letters of a consumer group that reads these partitions.
+    RedriveToGroup { group: GroupName, partitions: BTreeSet<PartitionId>, max: u64 } -> Redriven
+    where tag = [30], response_tag = [23], target = Queue(queue), level = GROUP_REDRIVE_LEVEL, repeatable = false
 }
 
 declare_requests! {
@@ -233,4 +241,12 @@ declare_requests! {
     /// Returns the offset of each deduplication key that is within the window. An older broker refuses it as malformed.
     FindKeys { partition: PartitionId, window_ms: u64, keys: Vec<u128> } -> Vec<Option<u64>>
     where tag = [7], response_tag = [21], target = Owner(partition), level = 0, repeatable = true
+
+    /// Counts a dead letter that a consumer group has written. An older broker refuses it as malformed.
+    CountDeadLetter { group: GroupName, topic: String } -> ()
+    where tag = [8], response_tag = [0], target = GroupCoordinator(group), level = 0, repeatable = false
+
+    /// Asks where a redrive can reach a consumer group.
+    GroupReach(group: GroupName) -> Reach
+    where tag = [9], response_tag = [24], target = GroupCoordinator(group), level = GROUP_REDRIVE_LEVEL, repeatable = true
 }

@@ -114,6 +114,8 @@ fn requests_to_manage_a_queue_keep_their_bytes() {
     assert_eq!(operation(Describe), [2]);
     assert_eq!(operation(Purge), [3]);
     assert_eq!(operation(Redrive { destination: Some(name("d")), max: 7 }), [4, 1, 1, b'd', 7]);
+    let to_group = RedriveToGroup { group: name("g"), partitions: [PARTITION].into(), max: 7 };
+    assert_eq!(operation(to_group), [30, 1, b'g', 1, 8, 5, 7]);
     assert_eq!(operation(Needed(PARTITION)), [5, 8, 5]);
     assert_eq!(operation(Forget), [6]);
     assert_eq!(operation(Account), [9]);
@@ -174,6 +176,10 @@ fn requests_to_other_targets_keep_their_bytes() {
     assert_eq!(response::<FindKeys>(&[1, 21, 2, 1, 22, 0]), [Some(22), None]);
     assert_eq!(bytes(GroupUsage(name("g"))), [2, 1, b'g']);
     assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
+    assert_eq!(bytes(CountDeadLetter { group: name("g"), topic: "t".into() }), [8, 1, b'g', 1, b't']);
+    assert_eq!(bytes(GroupReach(name("g"))), [9, 1, b'g']);
+    let reach = crate::groups::dead_letters::Reach::Partitions([PARTITION].into());
+    assert_eq!(response::<GroupReach>(&[1, 24, 2, 1, 8, 5]), reach);
     assert_eq!(bytes(CatchUp(SessionId(3))), [3, 3]);
     response::<CatchUp>(&[1, 0]);
     let terms = crate::produce::MoveTerms { epoch: tidemill_types::Epoch(3), is_urgent: true };
@@ -194,6 +200,8 @@ fn short_responses_keep_their_bytes() {
     assert_eq!(response::<Purge>(&[1, 4, 9]), 9);
     assert_eq!(response::<PurgeWaiting>(&[1, 4, 9]), 9);
     assert_eq!(response::<Redrive>(&[1, 4, 9]), 9);
+    let redriven = response::<RedriveToGroup>(&[1, 23, 9, 1, 2, 1, 1, b'r']);
+    assert_eq!((redriven.moved, redriven.unfinished, redriven.refused), (9, true, 2));
     assert_eq!(response::<DeleteTemporary>(&[1, 4, 9]), 9);
     assert_eq!(response::<Needed>(&[1, 5, 1, 2, 3, 21]).1, 21);
     assert_eq!(response::<Admit>(&[1, 10, 1]), Admission::Undelayed);

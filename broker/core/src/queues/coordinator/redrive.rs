@@ -1,6 +1,6 @@
 //! Redrives all waiting messages of a queue at its coordinator.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemill_queue::Reason;
 use tidemill_record::Record;
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     access::RequestContext,
+    api::Redriven,
     error::RequestError,
     queues::{
         catalog::{definition::Definition, grants::authorize_redrive_target},
@@ -23,6 +24,18 @@ use crate::{
 
 /// Messages that a redrive marks at once.
 const REDRIVE_STEP: u64 = 1_000;
+
+/// Why a group's dead letter stays after it was marked.
+const NOT_STORED: &str =
+    "their topic has refused them, because it is full or they exceed its max.message.bytes";
+
+/// Where a redrive moves messages.
+pub(in crate::queues) enum Destination {
+    /// To this queue, or else each to the queue that gave it up.
+    Queue(Option<GroupName>),
+    /// Only the dead letters of this consumer group, which reads these partitions.
+    Group(GroupName, BTreeSet<PartitionId>),
+}
 
 /// The error of a redrive whose step failed with `error` after `moved` messages. If nothing was done, it is the step's own,
 /// so that the request follows a coordinator that has moved.
@@ -43,21 +56,24 @@ impl Coordinator {
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
-        destination: Option<GroupName>,
+        destination: &Destination,
         max: u64,
-    ) -> Result<u64, RequestError> {
+    ) -> Result<Redriven, RequestError> {
         let activity = &self.machines.activity(name, ctx.deadline).await?;
         // No step begins in the second half of the time, so that the last one can end.
         let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
         self.wait_for_transactions(ctx, name, "redrive").await?;
         let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
-        let (mut moved, mut room) = (0, RedriveRoom::default());
+        let (mut result, mut room) = (Redriven::default(), RedriveRoom::default());
         for (id, end) in ends {
             let mut from = Some(0);
-            while let Some(start) = from.filter(|_| moved < max) {
-                let has_result = moved > 0 || room.has_full_queue();
-                if has_result && last_step.passed() || destination.is_some() && room.has_full_queue() {
-                    return Ok(moved);
+            while let Some(start) = from.filter(|_| result.moved < max) {
+                let has_result = result.moved > 0 || room.has_full_queue();
+                result.unfinished = has_result && last_step.passed();
+                if result.unfinished
+                    || matches!(destination, Destination::Queue(Some(_))) && room.has_full_queue()
+                {
+                    return Ok(result);
                 }
                 let range = (id, start..end);
                 let step = self
@@ -66,38 +82,43 @@ impl Coordinator {
                         activity,
                         &queue,
                         range,
-                        (destination.as_ref(), max - moved),
-                        &mut room,
+                        (destination, max - result.moved),
+                        (&mut room, &mut result),
                     )
                     .await;
-                let (count, next) = step.map_err(|e| stopped_redrive(e, moved))?;
-                (moved, from) = (moved + count, next);
+                from = step.map_err(|e| stopped_redrive(e, result.moved))?;
             }
         }
-        Ok(moved)
+        Ok(result)
     }
 
-    /// Returns how many messages have moved, and where to continue. Only after an error that leaves doubt can any be marked.
+    /// Adds to `result`, and returns where to continue. Only after an error that leaves doubt can any be marked.
     async fn redrive_step(
         &self,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         queue: &Definition,
         (id, range): (PartitionId, std::ops::Range<u64>),
-        (destination, max): (Option<&GroupName>, u64),
-        room: &mut RedriveRoom,
-    ) -> Result<(u64, Option<u64>), RequestError> {
-        let Some(topic) = queue.topic(id.topic) else { return Ok((0, None)) };
+        (destination, max): (&Destination, u64),
+        (room, result): (&mut RedriveRoom, &mut Redriven),
+    ) -> Result<Option<u64>, RequestError> {
+        let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
         let max = usize::try_from(max.min(REDRIVE_STEP)).unwrap_or(1);
         let idle =
             activity.update_partition(ctx.deadline, id, move |p, _| p.idle(range.start, range.end, max));
         let idle = idle.await?.unwrap_or_default();
         let mut targets = Vec::new();
         for &offset in &idle {
-            let record = self.bodies.body(ctx, activity, (topic, id), offset).await?;
-            let Some(target) = record.and_then(|record| self.redrive_target(&record, destination)) else {
-                continue;
+            let Some(record) = self.bodies.body(ctx, activity, (topic, id), offset).await? else { continue };
+            let target = match destination {
+                Destination::Queue(name) => self.redrive_target(&record, name.as_ref()),
+                Destination::Group(group, partitions) => {
+                    let origin = headers::dead_letter(&record).filter(|o| o.queue == group.as_str());
+                    let target = origin.map(|origin| self.group_target(&origin, group, partitions));
+                    target.and_then(|target| target.map_err(|why| result.refuse(1, why)).ok())
+                }
             };
+            let Some(target) = target else { continue };
             // The target can come from the message's headers, which its writer chose.
             authorize_redrive_target(ctx, queue.name(), &target.topic)?;
             targets.push((offset, target));
@@ -120,8 +141,9 @@ impl Coordinator {
         let (marked, name) = (marked.await?.unwrap_or_default(), activity.name.clone());
         let next = idle.last().map(|last| last + 1);
         if marked.is_empty() {
-            return Ok((0, next));
+            return Ok(next);
         }
+        let marked_count = marked.len() as u64;
         self.mover.start_mover(activity);
         let moved = activity.handle.park(activity.name.clone(), move |machine| {
             let partition = machine.store.partition(&name, id);
@@ -129,7 +151,12 @@ impl Coordinator {
             done.then(|| redrive.count_moved())
         });
         let count = ctx.deadline.bound(moved).await.map_err(|_| RequestError::deadline_unknown())?;
-        Ok((count.map_err(|e| RequestError::outcome_unknown(e.to_string()))?, next))
+        let count = count.map_err(|e| RequestError::outcome_unknown(e.to_string()))?;
+        result.moved += count;
+        if count < marked_count && matches!(destination, Destination::Group(..)) {
+            result.refuse(marked_count - count, NOT_STORED.to_owned());
+        }
+        Ok(next)
     }
 
     /// `None` leaves the message where it is, because it is no dead letter or its queue is gone. It also stays if the

@@ -196,7 +196,7 @@ impl PartitionMover<'_> {
     /// Collects the messages that go to the same partition as the first, as many as fit one batch.
     async fn plan(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Plan, RequestError> {
         let (mut plan, mut batch_bytes, mut read_bytes) = (Plan::default(), HEADER_BYTES, 0);
-        let mut is_redrive = None;
+        let mut batch_recipient = None;
         for message in pending {
             if read_bytes > MAX_READ_BYTES {
                 break;
@@ -208,7 +208,11 @@ impl PartitionMover<'_> {
                 Ok(Some(topic)) => {
                     let record = self.body(ctx, message).await?;
                     read_bytes += record.as_ref().map_or(0, size);
-                    let routed = record.map(|record| self.route(topic, self.moved(&record, message)));
+                    let routed = record.map(|record| {
+                        let (topic, usual, moved) = self.route(topic, self.moved(&record, message))?;
+                        let index = headers::group_partition(&record, message.reason).unwrap_or(usual.index);
+                        Ok((topic, PartitionId { index, ..usual }, moved))
+                    });
                     routed
                         .map(|routed| routed.and_then(|to| self.failures.check_target(to.1).map(|()| to)))
                         .transpose()
@@ -228,10 +232,13 @@ impl PartitionMover<'_> {
                     if !plan.messages.is_empty() && batch_bytes + size > topic.max_batch.min(MAX_READ_BYTES) {
                         break;
                     }
-                    // Consumers skip a batch of redriven messages, so it must hold no dead letter.
-                    let redrives = matches!(message.reason, Reason::Redrive { .. });
+                    // Consumers get or skip a whole batch, so it has either dead letters or one recipient's messages.
+                    let recipient = match message.reason {
+                        Reason::Redrive { queue, .. } => Some(queue),
+                        _ => None,
+                    };
                     if *plan.target.get_or_insert(target) == target
-                        && *is_redrive.get_or_insert(redrives) == redrives
+                        && *batch_recipient.get_or_insert(recipient) == recipient
                     {
                         batch_bytes += size;
                         plan.messages.push((message.offset, record));

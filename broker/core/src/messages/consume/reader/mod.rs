@@ -343,8 +343,11 @@ impl Reader {
             wanted.rotate_left(first);
             self.fetching.insert(target.clone());
             let (messages, ctx) = (self.messages.clone(), self.ctx.clone());
-            let terms =
-                FetchTerms { filter: self.options.filter.clone(), ..FetchTerms::new(self.options.isolation) };
+            let terms = FetchTerms {
+                group: self.options.join.as_ref().map(|join| join.group.clone()),
+                filter: self.options.filter.clone(),
+                ..FetchTerms::new(self.options.isolation)
+            };
             self.requests.push(Box::pin(async move {
                 let fetched = fetch(&messages, &ctx, &target, &wanted, &terms).await;
                 Event::Fetched(target, wanted, fetched)

@@ -1,0 +1,39 @@
+// The dead letters of consumer groups.
+
+import { act } from "./api.js";
+import { action, code, h, link, muted, numeric, section, table } from "./dom.js";
+import { count, some } from "./format.js";
+
+/** Moves the dead letters of a group out of a queue. @param {string} name @param {string} group @param {() => void} refresh */
+export function redriveToGroup(name, group, refresh) {
+  async function run() {
+    const { messages, unfinished, refused, refusal } = await act("redrive-group", { name, group });
+    refresh();
+    const moved = `${some(messages, "dead letter")} moved to group ${group}.`;
+    if (refused > 0) throw new Error(`${moved} Still here: ${some(refused, "dead letter")}, because ${refusal}.`);
+    return unfinished ? `${moved} Repeat the redrive for the rest.` : moved;
+  }
+  const body = () => [
+    h("p", {}, "Append the dead letters of group ", code(group), " in ", code(name), " to their original partitions? Only that group gets them, after the newer records."),
+    muted("Kafka consumers and Rust clients before 0.6.0 pass over redriven records, so keep them out of the group."),
+  ];
+  return action(`Redrive to group ${group}`, () => ({ body: body(), confirm: "Redrive", run }), `redrive ${name} ${group}`);
+}
+
+function createQueue(topic, refresh) {
+  async function run() {
+    await act("create-dead-letter-queue", { name: topic });
+    refresh();
+    return `The queue ${topic} was created.`;
+  }
+  const body = () => h("p", {}, "Create the queue ", code(topic), " on that topic? It counts, shows and redrives the dead letters.");
+  return action("Create a queue", () => ({ body: body(), confirm: "Create", run }), `create ${topic}`);
+}
+
+/** A group's dead-letter topics, each with the next step. @param {string} group @param {object[]} rows @param {() => void} refresh */
+export function deadLettersOf(group, rows, refresh) {
+  const row = ({ topic, written, queue, waiting }) => [link("topics", topic), count(written), queue ? link("queues", queue) : "none", count(waiting),
+    queue ? redriveToGroup(queue, group, refresh) : createQueue(topic, refresh)];
+  return rows.length > 0 && section("Dead letters", table(["Topic", numeric("Written"), "Queue", numeric("In the queue"), ""], rows.map(row)),
+    muted("Written counts from when the group's coordinator started. The queue's page shows each dead letter with its error."));
+}

@@ -1,0 +1,76 @@
+//! What a group's coordinator contributes to dead letters: it counts them, and says where a redrive can reach the group.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use tidemill_group::{GroupState, Member, MemberId};
+use tidemill_types::{GroupName, PartitionId};
+
+use super::{Groups, machine::GroupMachine};
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
+
+/// How long a coordinator has to say which groups it still has.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Whether a group would get a record that is redriven to it. Brokers send it to each other, so the order is the format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Reach {
+    /// There is no such group.
+    Unknown,
+    /// Its members fetch without naming the group, so they would pass over the record.
+    Anonymous,
+    /// It gets those in these partitions. In any other, it may start after the record.
+    Partitions(BTreeSet<PartitionId>),
+}
+
+impl Reach {
+    fn of(group: &GroupState) -> Self {
+        // That is how a member of Kafka's consumer protocol joins. The Rust client counts its attempts, and a stream has an
+        // incarnation or is named after its instance.
+        let is_anonymous = |(id, m): (&MemberId, &Member)| {
+            m.attempt == 0 && m.incarnation == 0 && m.instance.as_deref() != Some(&**id)
+        };
+        if group.classic.is_some() || group.members.iter().any(is_anonymous) {
+            return Self::Anonymous;
+        }
+        let held = group.members.values().flat_map(|m| m.assigned.keys());
+        Self::Partitions(group.offsets.keys().chain(held).copied().collect())
+    }
+}
+
+impl Groups {
+    /// The [`Reach`] of a group that this broker coordinates.
+    pub(crate) async fn reach(&self, ctx: &RequestContext, group: &GroupName) -> Result<Reach, RequestError> {
+        self.query_group(ctx, group, |c, name| c.group(name).map_or(Reach::Unknown, Reach::of)).await
+    }
+
+    /// Counts a dead letter that a group has written to `topic`. It fails unless this broker coordinates the group.
+    pub(crate) async fn count_dead_letter(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        topic: &str,
+    ) -> Result<(), RequestError> {
+        self.coordinator(group, ctx.deadline).await?;
+        self.node.metrics().group_dead_letters.count(group, topic);
+        Ok(())
+    }
+
+    /// Forgets the counts of the groups that have expired or moved to another broker.
+    pub(super) async fn prune_dead_letter_counts(&self) {
+        let counts = &self.node.metrics().group_dead_letters;
+        let mut gone = counts.groups();
+        for (_, handle) in self.coordinators.all() {
+            if gone.is_empty() {
+                return;
+            }
+            let absent = move |m: &GroupMachine| -> Vec<GroupName> {
+                gone.into_iter().filter(|name| m.groups.group(name).is_none()).collect()
+            };
+            // This coordinator may have them, so the next round decides.
+            let Ok(rest) = handle.query(Deadline::within(TIMEOUT), absent).await else { return };
+            gone = rest;
+        }
+        gone.iter().for_each(|group| counts.forget(group));
+    }
+}
