@@ -10,6 +10,7 @@ mod convert;
 mod error;
 mod handle;
 mod lists;
+mod liveness;
 mod peers;
 mod plain;
 mod policy;

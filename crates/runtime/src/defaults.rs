@@ -101,9 +101,11 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Timeout of a ping between a bookie and its client. The ping may wait behind megabytes of data, and the client notices a dead link
 /// sooner because no bytes move.
 pub const BUSY_PING_TIMEOUT: Duration = Duration::from_mins(1);
-/// Keepalive interval and timeout of a broker towards clients. An application may be busy for seconds, and on a slow link a ping
-/// waits behind megabytes of data. Together they stay below [`GROUP_SESSION`].
+/// Keepalive interval of a broker towards clients. A client whose machine does not respond is dropped after twice this time, which
+/// stays below [`GROUP_SESSION`].
 pub const CLIENT_KEEP_ALIVE: Duration = Duration::from_secs(20);
+/// Timeout of a ping to a client whose machine responds. A handler may block its runtime for as long as the libraries' revoke timeout.
+pub const CLIENT_PING_TIMEOUT: Duration = Duration::from_mins(5);
 /// gRPC port of `tidemill up`.
 pub const PORT_GRPC: u16 = 7450;
 /// HTTP port of `tidemill up`.

@@ -14,6 +14,7 @@ use std::{
 use tidemill_runtime::net::Socket;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf},
+    net::TcpStream,
     sync::oneshot,
     time::{sleep, timeout},
 };
@@ -37,6 +38,10 @@ impl LentSocket {
     pub(super) fn new(socket: Socket) -> (Self, oneshot::Receiver<Socket>) {
         let (sender, returned) = oneshot::channel();
         (Self(Some((socket, sender))), returned)
+    }
+
+    pub(super) fn tcp(&self) -> Option<&TcpStream> {
+        self.0.as_ref().and_then(|(socket, _)| socket.tcp())
     }
 
     fn socket(self: Pin<&mut Self>) -> io::Result<Pin<&mut Socket>> {

@@ -9,6 +9,7 @@ use std::{
 use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
     sync::oneshot,
 };
 
@@ -42,6 +43,12 @@ impl Tracked {
         let _unsupported = max_unsent_bytes;
         let (socket, returned) = LentSocket::new(socket);
         (Self { socket, holder }, returned)
+    }
+
+    /// The TCP connection below it, unless it is simulated.
+    #[must_use]
+    pub fn tcp(&self) -> Option<&TcpStream> {
+        self.socket.tcp()
     }
 
     fn written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {

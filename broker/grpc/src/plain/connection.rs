@@ -5,7 +5,7 @@ use std::{
     io,
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -18,6 +18,7 @@ use tonic::{body::Body, transport::server::Connected};
 use tower::Service;
 
 use super::{Plain, exchange::Grpc};
+use crate::liveness::{LastRead, client_gone};
 
 /// The start of HTTP/2's preface. No method of HTTP/1 is shorter.
 const PREFACE_START: &[u8] = b"PRI";
@@ -46,7 +47,7 @@ where
         Some(Ok(Ok(()))) | None => {}
     }
     let is_http1 = !PREFACE_START.starts_with(&start) && start.iter().all(u8::is_ascii_uppercase);
-    let socket = Rewound { start, socket };
+    let socket = Rewound { start, socket, last_read: LastRead::now() };
     let plain = Arc::new(plain);
     if is_http1 {
         let handle = move |request| plain.clone().handle(request, Grpc::new(grpc.clone())).map(Ok);
@@ -60,9 +61,11 @@ where
         let response = plain.clone().handle(request.map(axum::body::Body::new), Grpc::new(grpc.clone()));
         response.map(|response| Ok(response.map(Body::new))).boxed()
     });
+    let gone = client_gone(socket.socket.get_ref().tcp(), socket.last_read.clone()).boxed();
     tokio::select! {
         biased;
         () = net::serve_client(socket, service, max_streams, go_away.clone()).boxed() => {}
+        () = gone => {}
         () = session.renew(&go_away).then(|()| std::future::pending::<()>()) => {}
     }
 }
@@ -85,10 +88,11 @@ fn is_grpc(request: &Request<Body>) -> bool {
     content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
-/// A socket that returns the bytes in `start` first.
+/// A socket that returns the bytes in `start` first, and records when it receives more.
 struct Rewound {
     start: Vec<u8>,
     socket: ClientSocket,
+    last_read: LastRead,
 }
 
 impl Connected for Rewound {
@@ -104,7 +108,9 @@ impl AsyncRead for Rewound {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.start.is_empty() {
-            return Pin::new(&mut self.socket).poll_read(cx, buf);
+            let read = ready!(Pin::new(&mut self.socket).poll_read(cx, buf));
+            self.last_read.update();
+            return Poll::Ready(read);
         }
         let count = self.start.len().min(buf.remaining());
         buf.put_slice(self.start.drain(..count).as_slice());

@@ -65,6 +65,12 @@ impl<I> Restricted<I> {
         });
         Self { io, bounds }
     }
+
+    /// The connection below it.
+    #[must_use]
+    pub fn get_ref(&self) -> &I {
+        &self.io
+    }
 }
 
 impl<I> tonic::transport::server::Connected for Restricted<I> {

@@ -42,8 +42,7 @@ pub async fn serve<I, S>(
     S::Future: Send,
 {
     // The clients send frequent pings of their own, so these only have to free the connections of those that have gone.
-    let mut settings = settings(max_streams, defaults::CLIENT_KEEP_ALIVE);
-    settings.keep_alive_timeout(defaults::BUSY_PING_TIMEOUT);
+    let settings = settings(max_streams, defaults::BUSY_PING_TIMEOUT);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
     {
         let _ends = ending.clone().drop_guard();
@@ -65,8 +64,8 @@ pub async fn serve<I, S>(
     open.wait().await;
 }
 
-/// Serves one connection of a port that applications connect to, so it uses [`defaults::CLIENT_KEEP_ALIVE`]. After `ending`, the
-/// connection is closed once its requests have ended.
+/// Serves one connection of a port that applications connect to. It waits [`defaults::CLIENT_PING_TIMEOUT`] for the reply to a ping, so
+/// the caller must notice a dead peer sooner. After `ending`, the connection is closed once its requests have ended.
 pub fn serve_client<I, S>(
     io: I,
     service: S,
@@ -78,10 +77,10 @@ where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    connection(&settings(max_streams, defaults::CLIENT_KEEP_ALIVE), io, service, ending)
+    connection(&settings(max_streams, defaults::CLIENT_PING_TIMEOUT), io, service, ending)
 }
 
-fn settings(max_streams: u32, keep_alive: Duration) -> http2::Builder<On> {
+fn settings(max_streams: u32, ping_timeout: Duration) -> http2::Builder<On> {
     let mut settings = http2::Builder::new(On(Handle::current()));
     settings
         .timer(TokioTimer::new())
@@ -94,8 +93,8 @@ fn settings(max_streams: u32, keep_alive: Duration) -> http2::Builder<On> {
         .max_local_error_reset_streams(None)
         // A broker cancels many forwarded requests at once when their client leaves. The default of 20 would close the connection.
         .max_pending_accept_reset_streams(max_streams as usize)
-        .keep_alive_interval(keep_alive)
-        .keep_alive_timeout(keep_alive);
+        .keep_alive_interval(defaults::CLIENT_KEEP_ALIVE)
+        .keep_alive_timeout(ping_timeout);
     settings
 }
 

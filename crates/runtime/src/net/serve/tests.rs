@@ -167,12 +167,12 @@ async fn silent_peer_is_kept(for_clients: bool) -> Duration {
     }
     let start = tokio::time::Instant::now();
     peer.write_all(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", EMPTY_SETTINGS].concat()).await.unwrap();
-    timeout(LIMIT, peer.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    timeout(LIMIT + defaults::CLIENT_PING_TIMEOUT, peer.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
     start.elapsed()
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_peer_is_disconnected_when_its_ping_times_out() {
     assert_eq!(silent_peer_is_kept(false).await.as_secs(), 80);
-    assert_eq!(silent_peer_is_kept(true).await.as_secs(), 40);
+    assert_eq!(silent_peer_is_kept(true).await.as_secs(), 320);
 }
