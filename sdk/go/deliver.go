@@ -15,7 +15,8 @@ import (
 const (
 	// After this long without a request, InitPublisher tells the lane about added partitions.
 	publisherIdleLimit = time.Minute
-	maxInFlight        = 4
+	// The requests in flight that every broker allows.
+	minInFlight = 4
 	// A smaller request waits until none is in flight, so that more records share it.
 	minFurtherBytes = 256 << 10
 	// The Publisher that follows this sequence has a new id, which only the broker can choose.
@@ -59,7 +60,7 @@ func (l *lane) initPublisher(deadline time.Time) error {
 	}
 	response, err := retry(ctx, l.client, "write to "+l.to.name, l.client.messages.InitPublisher, request)
 	if err == nil {
-		l.publisher = response.Publisher
+		l.publisher, l.maxFlight = response.Publisher, max(minInFlight, int(response.MaxInFlight))
 	}
 	l.failure = err
 	return err
@@ -74,7 +75,7 @@ func (l *lane) send(r *request, publisher *pb.Publisher) {
 
 // sendFurther adds requests to those in flight, as far as the rules allow.
 func (l *lane) sendFurther() {
-	for l.extensible && len(l.flight) < maxInFlight && l.publisher != nil && l.publisher.Sequence < lastSequence {
+	for l.extensible && len(l.flight) < l.maxFlight && l.publisher != nil && l.publisher.Sequence < lastSequence {
 		if len(l.returned) > 0 || l.client.abandoned.Err() != nil || slices.ContainsFunc(l.flight, (*request).hasFailed) {
 			return
 		}

@@ -55,6 +55,7 @@ type lane struct {
 	extensible bool          // Further requests may join the flight.
 	publisher  *pb.Publisher // For the next request until renewAt, and otherwise the previous one for InitPublisher.
 	renewAt    time.Time
+	maxFlight  int           // The requests in flight that the broker allows.
 	latest     *pb.Publisher // From the broker. It routes a request that joins the flight.
 	failure    error         // Of the last attempt, if that failed.
 }

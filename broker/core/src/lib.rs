@@ -95,7 +95,10 @@ pub use identity::member_id;
 pub use lifecycle::{Frontend, Lifecycle};
 pub use listeners::{Directory, ListenerAddress, ListenerBrokers};
 pub use memory::{Charge, Memory, RequestCharge, ResponseCharge, budget_within, max_resident_bytes};
-pub use messages::{DeadLetterWriter, Messages, publish::fingerprint};
+pub use messages::{
+    DeadLetterWriter, Messages,
+    publish::{MAX_REQUESTS_IN_FLIGHT, fingerprint},
+};
 pub use metadata::Metadata;
 pub use mirrors::{MirrorJob, Mirrors, SourceTools};
 pub use node::Node;

@@ -154,7 +154,9 @@ func (x *InitPublisherRequest) GetPrevious() *Publisher {
 type InitPublisherResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The Publisher for the next request.
-	Publisher     *Publisher `protobuf:"bytes,1,opt,name=publisher,proto3" json:"publisher,omitempty"`
+	Publisher *Publisher `protobuf:"bytes,1,opt,name=publisher,proto3" json:"publisher,omitempty"`
+	// How many PublishBatch requests of one Publisher id may be in flight. Brokers before 0.6.0 return 0, and allow 4.
+	MaxInFlight   uint32 `protobuf:"varint,2,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,13 @@ func (x *InitPublisherResponse) GetPublisher() *Publisher {
 		return x.Publisher
 	}
 	return nil
+}
+
+func (x *InitPublisherResponse) GetMaxInFlight() uint32 {
+	if x != nil {
+		return x.MaxInFlight
+	}
+	return 0
 }
 
 type PublishRequest struct {
@@ -1320,7 +1329,7 @@ func (x *RefusedPartition) GetError() *Error {
 	return nil
 }
 
-// A client may have up to 4 of these in flight for one Publisher id. It derives the Publisher of each further request by adding 1
+// A client may have `max_in_flight` of these in flight for one Publisher id. It derives the Publisher of each further request by adding 1
 // to `sequence`, up to 32 766, and sets `after_previous`. It repeats a request only after its previous attempt has ended, and
 // after all earlier requests have their final results.
 // A request is then written only after all earlier ones are written completely. So if a retry finds that a partition already has a
@@ -2724,9 +2733,10 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x14InitPublisherRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x122\n" +
-	"\bprevious\x18\x03 \x01(\v2\x16.tidemill.v1.PublisherR\bprevious\"M\n" +
+	"\bprevious\x18\x03 \x01(\v2\x16.tidemill.v1.PublisherR\bprevious\"q\n" +
 	"\x15InitPublisherResponse\x124\n" +
-	"\tpublisher\x18\x01 \x01(\v2\x16.tidemill.v1.PublisherR\tpublisher\"\xb9\x02\n" +
+	"\tpublisher\x18\x01 \x01(\v2\x16.tidemill.v1.PublisherR\tpublisher\x12\"\n" +
+	"\rmax_in_flight\x18\x02 \x01(\rR\vmaxInFlight\"\xb9\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12-\n" +
 	"\arecords\x18\x02 \x03(\v2\x13.tidemill.v1.RecordR\arecords\x12'\n" +

@@ -13,6 +13,8 @@ const REFRESH_AFTER_MS = 60_000;
 const FORGET_AFTER_MS = 600_000;
 /** A smaller request waits until none is in flight. */
 const MIN_FOLLOWER_BYTES = 256 << 10;
+/** The requests in flight that every broker allows. */
+const MIN_IN_FLIGHT = 4;
 const MAX_SEQUENCE = 32_766;
 /** One record can cause these for its whole request. */
 const REFUSAL_CODES = new Set(["INVALID_ARGUMENT", "INVALID_BATCH", "MESSAGE_TOO_LARGE", "KEY_REQUIRED"]);
@@ -56,6 +58,7 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
   private latest: Publisher | undefined;
   /** Until when `publisher` can be used for a new request. */
   private freshUntil = 0;
+  private maxInFlight = 1;
   private idleTimer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -236,7 +239,7 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
     return (
       this.mayFollow &&
       this.waitingBytes >= MIN_FOLLOWER_BYTES &&
-      this.followers.length + 1 < this.target.maxInFlight &&
+      this.followers.length + 1 < this.maxInFlight &&
       (this.newest?.publisher.sequence ?? MAX_SEQUENCE) < MAX_SEQUENCE
     );
   }
@@ -271,8 +274,9 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
     if (this.publisher && performance.now() < this.freshUntil) return this.publisher;
     const request = { topic: this.target.topic, queue: this.target.queue, previous: this.publisher };
     const init = () => this.connection.call(MessagesService.initPublisher, request, { deadline });
-    const { publisher } = await this.connection.repeat(() => this.track(init()), { deadline });
+    const { publisher, maxInFlight = 0 } = await this.connection.repeat(() => this.track(init()), { deadline });
     if (!publisher) throw new TidemillError("INTERNAL", "InitPublisher returned no publisher");
+    if (!this.target.queue) this.maxInFlight = Math.max(MIN_IN_FLIGHT, maxInFlight);
     return (this.publisher = publisher);
   }
 

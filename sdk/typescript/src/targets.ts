@@ -17,7 +17,6 @@ export function queueTarget(connection: Connection, queue: string): Target<Outgo
     topic: "",
     queue,
     maxRecords: MAX_REQUEST_RECORDS,
-    maxInFlight: 1,
     overheadBytes: RECORD_OVERHEAD_BYTES - WIRE_OVERHEAD_BYTES,
     write: (items, publisher, _, limits) =>
       connection.call(QueuesService.send, { queue, messages: items, publisher }, limits),
@@ -30,7 +29,6 @@ export class TopicTarget implements Target<EncodedRecord, Published> {
   readonly overheadBytes = RECORD_OVERHEAD_BYTES;
   readonly encoder = new RecordEncoder();
   readonly maxRecords = 32_768;
-  readonly maxInFlight = 4;
 
   constructor(
     private readonly connection: Connection,

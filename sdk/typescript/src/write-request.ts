@@ -11,7 +11,6 @@ export interface Target<Item, Result> {
   readonly queue: string;
   /** The limit of one request. */
   readonly maxRecords: number;
-  readonly maxInFlight: number;
   /** The memory that an item counts for, in addition to its size in a request. */
   readonly overheadBytes: number;
   write(items: Item[], publisher: Publisher, afterPrevious: boolean, limits: Limits): Promise<Written<Result>>;

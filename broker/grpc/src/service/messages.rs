@@ -1,7 +1,7 @@
 //! `Messages`: publishing and consuming through any broker.
 
 use futures::{StreamExt, stream::BoxStream};
-use tidemill_broker_core::{BrokerSlot, RequestError, api::PublishBatchRequest};
+use tidemill_broker_core::{BrokerSlot, MAX_REQUESTS_IN_FLIGHT, RequestError, api::PublishBatchRequest};
 use tidemill_proto::v1::{self, messages_server::Messages};
 use tidemill_types::ErrorCode;
 use tonic::{Request, Response, Status, Streaming};
@@ -119,7 +119,7 @@ impl Messages for MessagesService {
             _ => Err(RequestError::invalid_because("queue", "topic is set too", "one of the two")),
         };
         let publisher = Some(publisher::to_proto(next.map_err(status)?));
-        Ok(Response::new(v1::InitPublisherResponse { publisher }))
+        Ok(Response::new(v1::InitPublisherResponse { publisher, max_in_flight: MAX_REQUESTS_IN_FLIGHT }))
     }
 
     type ConsumeStream = BoxStream<'static, Result<v1::ConsumeResponse, Status>>;

@@ -20,7 +20,8 @@ from .v1.messages_pb2 import InitPublisherRequest
 REFRESH_AFTER = 60.0
 # A last attempt with only a moment left would time out, and leave records in doubt that were clearly refused so far.
 MIN_ATTEMPT_TIMEOUT = 5.0
-MAX_IN_FLIGHT = 4
+# The requests in flight that every broker allows.
+MIN_IN_FLIGHT = 4
 MAX_SEQUENCE = 32_766
 
 
@@ -47,6 +48,7 @@ class Lane:
         self.expiry: asyncio.TimerHandle | None = None
         """The outbox's timer, while it has none."""
         self._flights: deque[_Flight] = deque()
+        self._max_flights = MIN_IN_FLIGHT
         self._failed = False
         self.last_error: Error | None = None
         self._publisher: Publisher | None = None
@@ -74,7 +76,7 @@ class Lane:
 
     def send_more(self) -> None:
         """Send the batches that are large enough behind those in flight."""
-        while 0 < len(self._flights) < MAX_IN_FLIGHT and not self._failed and not self._is_queue:
+        while 0 < len(self._flights) < self._max_flights and not self._failed and not self._is_queue:
             previous, now = self._flights[-1], time.monotonic()
             if previous.publisher.sequence >= MAX_SEQUENCE or not (batch := self.backlog.following(previous.batch)):
                 return
@@ -143,6 +145,7 @@ class Lane:
             self.last_error = error
             raise
         self._publisher = self._latest = response.publisher
+        self._max_flights = max(MIN_IN_FLIGHT, response.max_in_flight)
 
     def _send(self, flight: _Flight, *, after_previous: bool = False) -> None:
         self._valid_until, flight.after_previous = 0.0, after_previous

@@ -12,10 +12,12 @@ use tokio::{sync::watch, time::Instant};
 use super::recent::Recent;
 use crate::{api::RequestSequence, deadline::Deadline, error::RequestError};
 
-/// The publishers that are remembered at least. Twice as many take about 6 MiB.
+/// The publishers that are remembered at least. Twice as many take about 10 MiB.
 const PUBLISHERS: usize = 4_000;
-/// The requests that are remembered of each, which is twice as many as it may have in flight.
-const REQUESTS: usize = 8;
+/// The requests that a publisher may have in flight. The libraries keep each below 1 MiB for proxies, and need this many to fill a long link.
+pub const MAX_REQUESTS_IN_FLIGHT: u32 = 16;
+/// The requests that are remembered of each.
+const REQUESTS: usize = 2 * MAX_REQUESTS_IN_FLIGHT as usize;
 /// How long a request waits for the previous one to reach this broker.
 const ARRIVAL: Duration = Duration::from_secs(1);
 
@@ -195,6 +197,6 @@ mod tests {
         for sequence in (0..100).chain([3]) {
             stages.set(sequence, Stage::Written);
         }
-        assert!(stages.0.keys().copied().eq(92..100));
+        assert!(stages.0.keys().copied().eq(68..100));
     }
 }

@@ -43,7 +43,7 @@ use crate::{
     routing::{leaves_doubt, with_retry_deadline},
 };
 
-pub use self::fingerprint::fingerprint;
+pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 pub(super) use self::{atomic::AtomicProducers, earlier::Checksums, gate::Gates};
 pub(crate) use self::{
     duplicates::cannot_compare,

@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import tidemill.v1.Common;
 import tidemill.v1.InitPublisherRequest;
+import tidemill.v1.InitPublisherResponse;
 import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishRequest;
@@ -47,13 +48,13 @@ record Destination(String name, boolean queue, int partition) {
     return queue ? 100_000 : 500_000;
   }
 
-  Common.Publisher init(Stubs stubs, long timeoutMs, Common.Publisher previous) {
+  InitPublisherResponse init(Stubs stubs, long timeoutMs, Common.Publisher previous) {
     var request = InitPublisherRequest.newBuilder();
     if (previous != null) {
       request.setPrevious(previous);
     }
     request = queue ? request.setQueue(name) : request.setTopic(name);
-    return stubs.messages(timeoutMs).initPublisher(request.build()).getPublisher();
+    return stubs.messages(timeoutMs).initPublisher(request.build());
   }
 
   PublishRequest.Builder publishRequest() {

@@ -9,12 +9,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import tidemill.v1.Common;
 
-/** Delivers the requests of one lane in order and without duplicates, with up to four in flight. */
+/** Delivers the requests of one lane in order and without duplicates, with several in flight. */
 final class Sender {
   /** The size from which a request is sent while others are in flight. */
   static final int LARGE_BYTES = 256 << 10;
 
-  private static final int MAX_IN_FLIGHT = 4;
+  // The requests in flight that every broker allows.
+  private static final int MIN_IN_FLIGHT = 4;
   private static final int LAST_SEQUENCE = 32_766;
   private static final long PUBLISHER_IDLE_MS = TimeUnit.MINUTES.toMillis(1);
   // A shorter attempt would often time out, and so turn "not written" into "unknown".
@@ -32,6 +33,7 @@ final class Sender {
   private volatile boolean grown;
   // The highest Publisher that was sent, or the next one while `publisherUsable` has not passed.
   private Common.Publisher publisher;
+  private int maxInFlight = MIN_IN_FLIGHT;
   private Deadline publisherUsable = Deadline.in(0);
   // The broker's latest Publisher, which routes a further request.
   private Common.Publisher latest;
@@ -140,7 +142,7 @@ final class Sender {
 
   private boolean maySendAnother() {
     return !draining
-        && flights.size() < MAX_IN_FLIGHT
+        && flights.size() < maxInFlight
         && publisher.getSequence() < LAST_SEQUENCE
         && !destination.queue()
         && flights.stream().noneMatch(Flight::failed);
@@ -199,9 +201,10 @@ final class Sender {
     // A callback may have left this thread interrupted, which would cancel the request.
     Thread.interrupted();
     try {
-      Common.Publisher fresh = destination.init(stubs, attemptMs(deadline), publisher);
+      var fresh = destination.init(stubs, attemptMs(deadline), publisher);
       lastError = null;
-      return fresh;
+      maxInFlight = Math.max(MIN_IN_FLIGHT, fresh.getMaxInFlight());
+      return fresh.getPublisher();
     } catch (StatusRuntimeException failure) {
       lastError = TidemillException.from(failure);
       throw lastError;
