@@ -12,9 +12,14 @@ import java.util.List;
 
 /** The records of one request, which are encoded into one buffer as they are accepted. */
 final class Batch {
+  // The G1 collector copies smaller arrays in every young collection, which costs a bulk publisher
+  // more CPU.
+  private static final int SHARED_BYTES = 4 * Destination.MAX_REQUEST_BYTES;
+
   private final Destination destination;
   private byte[] buffer = new byte[0];
   private CodedOutputStream out;
+  private int start;
   private int size;
   private int headers;
   // It becomes 0 when the batch is sealed, because a retry must repeat the same records.
@@ -41,12 +46,22 @@ final class Batch {
     return CodedOutputStream.computeMessageSize(destination.field(), item);
   }
 
+  /** Returns the next batch. If this one is full, more will follow, so they share a buffer. */
+  Batch next(long position) {
+    var next = new Batch(destination, position, destination.maxRecords());
+    if (maxRecords > 0 && size > Destination.MAX_REQUEST_BYTES / 2) {
+      boolean room = buffer.length - start - size >= Destination.MAX_REQUEST_BYTES;
+      next.use(room ? buffer : new byte[SHARED_BYTES], room ? start + size : 0);
+    }
+    return next;
+  }
+
   int size() {
     return size;
   }
 
   ByteString bytes() {
-    return UnsafeByteOperations.unsafeWrap(buffer, 0, size);
+    return UnsafeByteOperations.unsafeWrap(buffer, start, size);
   }
 
   boolean fits(int recordSize, int recordHeaders) {
@@ -57,10 +72,9 @@ final class Batch {
 
   void add(Pending record, MessageLite item, int recordHeaders) {
     int end = size + record.size;
-    if (end > buffer.length) {
+    if (start + end > buffer.length) {
       int doubled = Math.min(2 * buffer.length, Destination.MAX_REQUEST_BYTES);
-      buffer = Arrays.copyOf(buffer, Math.max(end, doubled));
-      out = CodedOutputStream.newInstance(buffer, size, buffer.length - size);
+      use(Arrays.copyOfRange(buffer, start, start + Math.max(end, doubled)), 0);
     }
     try {
       out.writeMessage(destination.field(), item);
@@ -79,9 +93,8 @@ final class Batch {
   /** Removes the first records, which are finished. */
   void dropFirst(int count) {
     Batch rest = slice(count, records.size());
-    buffer = rest.buffer;
-    out = null;
     size = rest.size;
+    use(rest.buffer, 0);
     records = rest.records;
   }
 
@@ -120,12 +133,19 @@ final class Batch {
     }
   }
 
+  /** Continues in an array that has the encoded records at this index. */
+  private void use(byte[] array, int index) {
+    buffer = array;
+    start = index;
+    out = CodedOutputStream.newInstance(buffer, start + size, buffer.length - start - size);
+  }
+
   private Batch slice(int from, int to) {
     var part = new Batch(destination, first + from, 0);
     part.records.addAll(records.subList(from, to));
     part.size = part.records.stream().mapToInt(record -> record.size).sum();
-    int start = records.subList(0, from).stream().mapToInt(record -> record.size).sum();
-    part.buffer = Arrays.copyOfRange(buffer, start, start + part.size);
+    int skip = start + records.subList(0, from).stream().mapToInt(record -> record.size).sum();
+    part.buffer = Arrays.copyOfRange(buffer, skip, skip + part.size);
     return part;
   }
 }

@@ -196,7 +196,10 @@ final class Outbox {
       var record = new Pending(size, Deadline.in(timeoutMs));
       Batch batch = waiting.peekLast();
       if (batch == null || !batch.fits(size, headers)) {
-        batch = new Batch(destination, accepted, destination.maxRecords());
+        batch =
+            batch == null
+                ? new Batch(destination, accepted, destination.maxRecords())
+                : batch.next(accepted);
         waiting.add(batch);
       }
       batch.add(record, item, headers);

@@ -221,6 +221,29 @@ class PublishingTest {
   }
 
   @Test
+  void batchesThatShareABufferKeepTheirOwnRecords() throws Exception {
+    var destination = new Destination("t", false, Message.ANY_PARTITION);
+    var batches = new ArrayList<>(List.of(new Batch(destination, 0, 10)));
+    var records = new ArrayList<Common.Record>();
+    for (int kib : List.of(600, 600, 300, 700, 100, 3000, 600, 2000, 5000, 1)) {
+      Common.Record record =
+          Message.of(new byte[kib << 10]).key("" + records.size()).toRecord(null);
+      int size = Batch.sizeOf(destination, record);
+      if (!batches.get(batches.size() - 1).fits(size, 0)) {
+        batches.add(batches.get(batches.size() - 1).next(records.size()));
+      }
+      batches.get(batches.size() - 1).add(new Pending(size, Deadline.in(0)), record, 0);
+      records.add(record);
+    }
+    batches.addAll(2, batches.remove(2).halves());
+    var joined = RecordList.newBuilder();
+    for (Batch batch : batches) {
+      joined.mergeFrom(batch.bytes());
+    }
+    assertTrue(records.equals(joined.getRecordsList()));
+  }
+
+  @Test
   void aResponseWithoutAResultLeavesTheRecordInDoubt() throws Exception {
     var call = sendLarge("a");
     call.reply(response(call).build());
