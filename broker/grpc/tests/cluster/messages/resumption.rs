@@ -9,6 +9,8 @@ use tokio::{
 
 use super::{bad_input::assert_refused, *};
 
+type Change = fn(&mut v1::Resumption);
+
 const DEAD: &str = "dead";
 
 fn resumable(resumption: v1::Resumption) -> v1::ConsumeStreamStart {
@@ -41,17 +43,21 @@ fn after(old: &Session, processed: i64) -> v1::ConsumeStreamStart {
     resumable(v1::Resumption { token: old.seen.resume_token.clone(), stream: 2, assignments })
 }
 
+fn channel(address: &str) -> Channel {
+    tidemill_runtime::net::lazy(&tidemill_runtime::net::endpoint(address).unwrap())
+}
+
 /// A session whose connection closes when the task is aborted.
 async fn mortal(b: &Broker) -> (Session, JoinHandle<()>) {
     let (listener, broker) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), b.address.clone());
-    let address = format!("http://{}", listener.local_addr().unwrap());
+    let address = listener.local_addr().unwrap().to_string();
     let link = tokio::spawn(async move {
         let (mut near, mut far) =
             (listener.accept().await.unwrap().0, TcpStream::connect(broker).await.unwrap());
         near.set_nodelay(true).and(far.set_nodelay(true)).unwrap();
         drop(tokio::io::copy_bidirectional(&mut near, &mut far).await);
     });
-    let mut client = MessagesClient::connect(address).await.unwrap();
+    let mut client = MessagesClient::new(channel(&address));
     let session = Session::through(first(), |requests| async move { client.consume_stream(requests).await });
     (session.await.unwrap(), link)
 }
@@ -94,8 +100,7 @@ async fn a_resumption_ends_the_earlier_stream_and_cannot_undo_a_reset() {
     let to = Some(v1::reset_offsets_request::To::Earliest(true));
     let reset =
         v1::ResetOffsetsRequest { group: GROUP.into(), to, execute: true, evict: true, ..Default::default() };
-    let address = format!("http://{}", coordinator(a).await);
-    GroupsClient::connect(address).await.unwrap().reset_offsets(reset).await.unwrap();
+    GroupsClient::new(channel(&coordinator(a).await)).reset_offsets(reset).await.unwrap();
     assert_eq!(new.end().await.unwrap_err().code(), tonic::Code::Unavailable);
     start.resumption.as_mut().unwrap().stream = 3;
     let mut third = Session::open(c, start.clone()).await;
@@ -104,7 +109,7 @@ async fn a_resumption_ends_the_earlier_stream_and_cannot_undo_a_reset() {
     third.until(|s| s.seen.assigned.len() == 6).await;
     assert!(third.seen.assigned.iter().all(|a| a.offset == 0 && a.id > 6));
 
-    let changes: [(fn(&mut v1::Resumption), &str); 5] = [
+    let changes: [(Change, &str); 5] = [
         (|r| r.stream = 0, "resumption.stream"),
         (|r| r.token = vec![0xff; 3], "resumption.token"),
         (|r| r.assignments[1].id = r.assignments[0].id, "resumption.assignments[1].id"),
@@ -178,7 +183,7 @@ async fn a_group_can_be_deleted_as_soon_as_its_busy_consumer_is_killed() {
     let t = Three::start().await;
     let b = &t.brokers[0];
     publish(b, numbered(0..10)).await;
-    let mut groups = GroupsClient::connect(format!("http://{}", coordinator(b).await)).await.unwrap();
+    let mut groups = GroupsClient::new(channel(&coordinator(b).await));
     let (mut s, link) = mortal(b).await;
     s.until(|s| !s.seen.deliveries.is_empty()).await;
     let epoch = stable_with(b, 1).await.members[0].epoch;
