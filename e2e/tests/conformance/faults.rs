@@ -71,12 +71,7 @@ impl Application {
 fn a_connection_that_falls_silent_is_replaced() -> Result<()> {
     let cluster = Cluster::start(small())?;
     let mut sessions = Session::all(&cluster.server())?;
-    let mut proxies = Vec::new();
-    for session in &mut sessions {
-        let proxy = Proxy::start(cluster.address())?;
-        session.program_env = vec![("TIDEMILL_SERVER", proxy.address.to_string())];
-        proxies.push(proxy);
-    }
+    let proxies = Proxy::for_each(&mut sessions, cluster.address())?;
     each_with(&sessions, &proxies, |session, proxy| {
         let mut application = Application::start(session)?;
         application.write(2)?;

@@ -92,6 +92,18 @@ pub(crate) fn wait_until_handled(program: &mut Program, count: usize) -> Result<
     })
 }
 
+/// Waits until a group's only member has handled the first `count` records, stops it, and checks that it repeated none.
+pub(crate) fn finish_exactly_once(
+    session: &Session,
+    topic: &str,
+    mut consumer: Program,
+    count: usize,
+) -> Result<()> {
+    wait_until_handled(&mut consumer, count)?;
+    consumer.terminate()?;
+    check_exactly_once(session, topic, &[consumer], count)
+}
+
 /// Checks that a group's only member reported each record as it is stored, and never went past one that it had not handled.
 pub(crate) fn check_at_least_once(consumer: &Program, records: &[Stored]) -> Result<()> {
     let places: BTreeMap<_, _> = records.iter().map(|r| ((r.partition, r.offset), r)).collect();

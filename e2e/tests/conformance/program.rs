@@ -102,11 +102,11 @@ impl Program {
         if let Some(status) = self.process.0.try_wait()? {
             bail!("the program of {} ended early: {status}", self.output.display());
         }
-        self.read()?;
-        Ok(self)
+        self.read()
     }
 
-    fn read(&mut self) -> Result<()> {
+    /// Reads the new events, also after the program has exited.
+    pub(crate) fn read(&mut self) -> Result<&Self> {
         let bytes = fs::read(&self.output)?;
         // The last line may still be incomplete.
         let lines = bytes[self.parsed_bytes..].split_inclusive(|byte| *byte == b'\n');
@@ -115,7 +115,7 @@ impl Program {
             self.events.push(event.with_context(|| format!("not an event: {}", line.escape_ascii()))?);
             self.parsed_bytes += line.len();
         }
-        Ok(())
+        Ok(self)
     }
 
     /// All events that have been read.
@@ -198,6 +198,6 @@ impl Program {
         until(&what, || Ok(self.process.0.try_wait()?.is_some()))?;
         let status = self.process.0.wait()?;
         ensure!(status.code() == Some(code), "{what} had {status} instead of the code {code}");
-        self.read()
+        self.read().map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! A TCP proxy in the place of a Kubernetes Service. Its connections can fall silent, as they do when a node or a NAT entry disappears.
+//! A TCP proxy in the place of a Kubernetes Service. Its connections can break or fall silent, as they do when a node or a NAT entry disappears.
 
 use std::{future::pending, net::SocketAddr};
 
@@ -10,6 +10,8 @@ use tokio::{
     sync::watch,
 };
 
+use crate::{program::until, session::Session};
+
 struct Routes {
     /// Where new connections lead.
     server: SocketAddr,
@@ -17,23 +19,43 @@ struct Routes {
     is_silent: bool,
     /// The server of each open connection.
     open: Vec<SocketAddr>,
+    /// While new connections are held back, how many have come.
+    held: Option<usize>,
+}
+
+/// Each signal concerns the connections that are open when it is sent.
+#[derive(Clone, Default)]
+struct Faults {
+    silence: watch::Sender<()>,
+    cut_clients: watch::Sender<()>,
+    cut_server: watch::Sender<()>,
 }
 
 /// Dropping it closes its port and its connections.
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
     routes: watch::Sender<Routes>,
-    silence: watch::Sender<()>,
+    faults: Faults,
     _runtime: Runtime,
 }
 
 impl Proxy {
     pub(crate) fn start(server: SocketAddr) -> Result<Self> {
-        let routes = watch::Sender::new(Routes { server, is_silent: false, open: Vec::new() });
-        let silence = watch::Sender::new(());
-        let (shared, signal) = (routes.clone(), silence.clone());
-        let (address, runtime) = serve(move |client| route(client, shared.clone(), signal.subscribe()))?;
-        Ok(Self { address, routes, silence, _runtime: runtime })
+        let routes = watch::Sender::new(Routes { server, is_silent: false, open: Vec::new(), held: None });
+        let faults = Faults::default();
+        let (shared, signals) = (routes.clone(), faults.clone());
+        let (address, runtime) = serve(move |client| route(client, shared.clone(), signals.clone()))?;
+        Ok(Self { address, routes, faults, _runtime: runtime })
+    }
+
+    /// Gives each session's programs a proxy of their own. The CLI still connects directly.
+    pub(crate) fn for_each(sessions: &mut [Session], server: SocketAddr) -> Result<Vec<Self>> {
+        let start = |session: &mut Session| {
+            let proxy = Self::start(server)?;
+            session.program_env = vec![("TIDEMILL_SERVER", proxy.address.to_string())];
+            Ok(proxy)
+        };
+        sessions.iter_mut().map(start).collect()
     }
 
     /// New connections lead to `server`. The open ones stay where they are.
@@ -55,7 +77,27 @@ impl Proxy {
     /// The open connections deliver nothing more to their clients, not even a close. Their requests still reach the server,
     /// so a client cannot know what was written. New connections work.
     pub(crate) fn silence_connections(&self) {
-        self.silence.send_replace(());
+        self.faults.silence.send_replace(());
+    }
+
+    /// Closes the clients' side of the open connections. The server notices nothing until [`Proxy::cut_server`].
+    pub(crate) fn cut_clients(&self) {
+        self.faults.cut_clients.send_replace(());
+    }
+
+    pub(crate) fn cut_server(&self) {
+        self.faults.cut_server.send_replace(());
+    }
+
+    /// Causes `fault`, and waits until a client connects again. New connections then get no response until [`Proxy::reopen`].
+    pub(crate) fn interrupt(&self, fault: fn(&Self)) -> Result<()> {
+        self.routes.send_modify(|routes| routes.held = Some(0));
+        fault(self);
+        until("a client to connect again", || Ok(self.routes.borrow().held > Some(0)))
+    }
+
+    pub(crate) fn reopen(&self) {
+        self.routes.send_modify(|routes| routes.held = None);
     }
 }
 
@@ -74,17 +116,16 @@ pub(crate) fn serve<F: Future<Output = io::Result<()>> + Send + 'static>(
     Ok((address, runtime))
 }
 
-async fn route(
-    client: TcpStream,
-    routes: watch::Sender<Routes>,
-    mut silence: watch::Receiver<()>,
-) -> io::Result<()> {
+async fn route(client: TcpStream, routes: watch::Sender<Routes>, faults: Faults) -> io::Result<()> {
+    routes.send_modify(|routes| routes.held = routes.held.map(|count| count + 1));
+    routes.subscribe().wait_for(|routes| routes.held.is_none()).await.map_err(io::Error::other)?;
+    let mut silence = faults.silence.subscribe();
     let server = routes.borrow().server;
     if routes.borrow().is_silent {
         silence.mark_changed();
     }
     routes.send_modify(|routes| routes.open.push(server));
-    let ended = forward(client, server, silence).await;
+    let ended = connect(client, server, silence, &faults).await;
     routes.send_modify(|routes| {
         if let Some(index) = routes.open.iter().position(|open| *open == server) {
             routes.open.swap_remove(index);
@@ -93,12 +134,26 @@ async fn route(
     ended
 }
 
+async fn connect(
+    client: TcpStream,
+    server: SocketAddr,
+    silence: watch::Receiver<()>,
+    faults: &Faults,
+) -> io::Result<()> {
+    let (mut cut_client, mut cut_server) = (faults.cut_clients.subscribe(), faults.cut_server.subscribe());
+    let mut server = TcpStream::connect(server).await?;
+    tokio::select! {
+        ended = forward(client, &mut server, silence) => return ended,
+        _ = cut_client.changed() => {}
+    }
+    cut_server.changed().await.map_err(io::Error::other)
+}
+
 async fn forward(
     mut client: TcpStream,
-    server: SocketAddr,
+    server: &mut TcpStream,
     mut silence: watch::Receiver<()>,
 ) -> io::Result<()> {
-    let mut server = TcpStream::connect(server).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =

@@ -120,11 +120,21 @@ impl Session {
     }
 
     /// Starts a consumer of `topic` in the group of the same name, with further arguments.
-    pub(crate) fn consume(&self, topic: &str, mut arguments: Value) -> Result<Program> {
+    pub(crate) fn consume(&self, topic: &str, arguments: Value) -> Result<Program> {
+        self.consume_with(topic, arguments, &[])
+    }
+
+    /// Like [`Session::consume`], with variables that take precedence over the session's.
+    pub(crate) fn consume_with(
+        &self,
+        topic: &str,
+        mut arguments: Value,
+        variables: &[(&str, &str)],
+    ) -> Result<Program> {
         arguments["role"] = json!("consume");
         arguments["topics"] = json!([topic]);
         arguments["group"] = json!(topic);
-        self.start(&arguments)
+        self.start_with(&arguments, variables)
     }
 
     /// Runs a CLI command whose arguments contain no spaces, and returns its output.

@@ -31,6 +31,7 @@ public final class Main {
       }
       exit(roles, 0);
     } catch (TidemillException error) {
+      error.printStackTrace();
       new Event("error").with(error).print();
       exit(roles, 1);
     } catch (Exception error) {

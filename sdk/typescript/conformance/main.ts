@@ -383,5 +383,6 @@ async function main(): Promise<void> {
 
 main().catch((error: unknown) => {
   process.exitCode = 1;
+  console.error(error);
   return emit("error", errorFields(error));
 });

@@ -29,6 +29,11 @@ pub(super) fn conformance(job: &Job<'_>) -> anyhow::Result<()> {
     job.exec_tests(driver(job, &programs(job)?)?.args(long::skip_args(job, SCENARIOS)?))
 }
 
+pub(super) fn load_balancers(job: &Job<'_>) -> anyhow::Result<()> {
+    build(job)?;
+    job.exec_tests(driver(job, &programs(job)?)?.args(["--ignored", "load_balancers::"]))
+}
+
 /// The conformance suite for the programs in a folder. Arguments that select scenarios can follow.
 pub(super) fn driver(job: &Job<'_>, programs: &Path) -> anyhow::Result<Command> {
     let binary = built_binary(job.workspace, CONFORMANCE)?;

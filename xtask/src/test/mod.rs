@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(
             full.join(" "),
             "rustdoc nginx bench-tests examples-go examples-java examples-node \
-             release-files hosts crowd"
+             release-files load-balancers hosts crowd"
         );
     }
 

@@ -72,6 +72,8 @@ pub(super) static LUA: Need = Need::programs("Lua 5.1", &["lua5.1"], "sudo apt-g
 pub(super) static CHROMIUM: Need = Need::programs("Chromium", &["chromium"], "sudo apt-get install chromium");
 pub(super) static NGINX: Need =
     Need::probe("nginx", &["sh", "-c", "PATH=$PATH:/usr/sbin nginx -v"], "sudo apt-get install nginx");
+pub(super) static HAPROXY: Need =
+    Need::probe("HAProxy", &["sh", "-c", "PATH=$PATH:/usr/sbin haproxy -v"], "sudo apt-get install haproxy");
 pub(super) static PROMETHEUS: Need =
     Need::programs("Prometheus", &["prometheus", "promtool"], "sudo apt-get install prometheus");
 pub(super) static MINIO: Need =

@@ -77,9 +77,10 @@ fn folder(job: &Job<'_>, commit: &str) -> anyhow::Result<PathBuf> {
     Ok(job.workspace.target()?.join("sdk-released").join(commit))
 }
 
-/// The names of the tests in a Rust file.
+/// The names of the tests in a Rust file, without the ignored ones.
 fn tests(source: &str) -> impl Iterator<Item = &str> {
-    source.split("#[test]").skip(1).filter_map(|rest| Some(rest.split_once("fn ")?.1.split_once('(')?.0))
+    let tests = source.split("#[test]").skip(1).filter(|rest| !rest.trim_start().starts_with("#[ignore"));
+    tests.filter_map(|rest| Some(rest.split_once("fn ")?.1.split_once('(')?.0))
 }
 
 #[cfg(test)]
@@ -90,5 +91,6 @@ mod tests {
     fn only_tests_are_scenarios() {
         let source = "fn a() {}\n#[test]\nfn b() {}\nfn c() {}\n/// Why.\n#[test]\n#[cfg(unix)]\nfn d() {}\n";
         assert_eq!(Vec::from_iter(tests(source)), ["b", "d"]);
+        assert_eq!(tests("#[test]\n#[ignore = \"why\"]\nfn e() {}\n").count(), 0);
     }
 }

@@ -35,7 +35,8 @@ impl Step {
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
         ["rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
-            || ["examples-go", "examples-java", "examples-node", "release-files"].contains(&self.name)
+            || ["examples-go", "examples-java", "examples-node", "release-files", "load-balancers"]
+                .contains(&self.name)
     }
 }
 
@@ -394,6 +395,14 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
         after: &["build"],
         run: libraries::conformance,
+    },
+    Step {
+        name: "load-balancers",
+        about: "the four libraries behind nginx and HAProxy",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &super::needs::NGINX, &super::needs::HAPROXY],
+        after: &["build"],
+        run: libraries::load_balancers,
     },
     Step {
         name: "released-sdk",
