@@ -4,6 +4,7 @@
 mod begin;
 mod coordinator;
 mod pipes;
+mod rewind;
 mod shift;
 mod zones;
 

@@ -18,6 +18,7 @@ mod level_15;
 mod level_16;
 mod level_17;
 mod level_18;
+mod level_19;
 mod level_9;
 mod packing;
 mod record;

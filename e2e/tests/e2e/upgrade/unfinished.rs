@@ -46,6 +46,8 @@ fn features_that_wait_for_the_level_are_named_until_it_is_raised() -> Result<()>
     let refused = cluster.attempt(protection, "")?;
     ensure!(refused.stderr.contains("feature level 18"), "{refused:?}");
     changes.push(protection.to_owned());
+    let refused = cluster.attempt("queue redrive dead --group g", "")?;
+    ensure!(refused.stderr.contains("need feature level 19"), "{refused:?}");
 
     cluster.ok("admin feature-level raise --yes")?;
     for change in &changes {

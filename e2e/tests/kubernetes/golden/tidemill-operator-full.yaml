@@ -1012,9 +1012,13 @@ spec:
       - alert: TidemillDeadLetters
         annotations:
           runbook_url: docs/ops/alerts.md#tidemilldeadletters
-          summary: Queue {{ $labels.queue }} moved messages to its dead-letter topic.
+          summary: '{{ if $labels.group }}Group {{ $labels.group }} wrote dead letters
+            to topic {{ $labels.topic }}.{{ else }}Queue {{ $labels.queue }} moved messages
+            to its dead-letter topic.{{ end }}'
         expr: sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m]))
-          > 0
+          > 0 or sum by (namespace, tidemill_dev_cluster, group, topic) (increase(tidemill_broker_group_dead_letters_total[15m])
+          > 0 or (tidemill_broker_group_dead_letters_total unless tidemill_broker_group_dead_letters_total
+          offset 15m))
         labels:
           severity: info
       - alert: TidemillTransactionStaysOpen

@@ -13,6 +13,7 @@ mod pipelined;
 mod publish;
 mod publisher;
 mod rebalance;
+mod redrive;
 mod renewal;
 mod resumption;
 mod retries;

@@ -1,0 +1,44 @@
+//! What `group reset` says about the records that it skips, and `--rewind-only`.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use tidemill_e2e::{Cluster, Options, binary, run};
+
+use super::{LIMIT, at, json};
+
+/// `script` from util-linux provides the terminal.
+#[test]
+fn a_reset_counts_the_records_that_it_skips_and_a_rewind_skips_none() -> Result<()> {
+    let mut cluster = Cluster::start(Options { processes: false, ..Options::default() })?;
+    let cli = |line: &str| at(&cluster, &line.split(' ').collect::<Vec<_>>(), b"")?.ok();
+    let column = |line: &str, key: &str| -> Result<Vec<Option<i64>>> {
+        let rows = json(&cluster, &line.split(' ').collect::<Vec<_>>())?;
+        Ok(rows.as_array().context("rows")?.iter().map(|row| row[key].as_i64()).collect())
+    };
+    let committed = || column("group reset g --topic t --to 0", "from");
+    cli("topic create t --partitions 3")?;
+    for partition in ["0", "1", "2"] {
+        at(&cluster, &["produce", "t", "--partition", partition], "x\n".repeat(10).as_bytes())?.ok()?;
+    }
+    cli("group reset g --topic t --partition 0 --to 10 --execute")?;
+    cli("group reset g --topic t --partition 1 --to 1 --execute")?;
+    // Deleted records do not count.
+    cli("topic truncate t --partition 1 --before 2")?;
+
+    let reset = "group reset g --topic t --to 5";
+    let warning = "skips 8 records that the group has not processed, in 2 partitions";
+    assert_eq!(column(reset, "skipped")?, [0, 3, 5].map(Some));
+    ensure!(cli(reset)?.stderr.contains(warning));
+    let line = format!("'{}' {reset} --execute --server={}", binary()?.display(), cluster.server());
+    let declined = run(Command::new("script").args(["-qec", &line, "/dev/null"]), b"n\n", LIMIT)?;
+    ensure!(declined.code == Some(4) && declined.stdout.contains(warning), "{declined:?}");
+    assert_eq!(committed()?, [Some(10), Some(1), None]);
+
+    let rewound = cli(&format!("{reset} --rewind-only --execute"))?;
+    ensure!(!rewound.stderr.contains("skips"), "{rewound:?}");
+    assert_eq!(committed()?, [Some(5), Some(1), None]);
+    ensure!(cli(&format!("{reset} --execute"))?.stderr.contains(warning));
+    assert_eq!(committed()?, [Some(5); 3]);
+    cluster.stop()
+}
