@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use tidemill_runtime::defaults;
-use tidemill_types::TopicConfig;
 pub use tidemill_types::cleanup::{
     MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW,
 };
+use tidemill_types::{TopicConfig, erasure::ErasureTime};
 
 /// Limits and times that all partitions of a broker share. A broker replaces the sizes of memory with a
 /// [`LogMemory`](crate::LogMemory).
@@ -58,6 +58,8 @@ pub struct PartitionLogConfig {
     pub producer_bytes: u64,
     /// Bytes a second that compactions read and write.
     pub compaction_bytes_per_second: u64,
+    /// The time within which deleted records are erased, if there is one.
+    pub erasure: Option<ErasureTime>,
     /// Least and longest wait between tries of a metadata command or a recovery.
     pub retry: (Duration, Duration),
 }
@@ -134,6 +136,7 @@ impl Default for PartitionLogConfig {
             compaction_keys_bytes: defaults::COMPACTION_KEYS_BYTES,
             producer_bytes: crate::memory::UNLIMITED,
             compaction_bytes_per_second: defaults::COMPACTION_BYTES_PER_SECOND,
+            erasure: None,
             retry: (Duration::from_millis(20), Duration::from_secs(1)),
         }
     }

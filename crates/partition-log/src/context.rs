@@ -20,7 +20,8 @@ use crate::{
     CompactionCounters, Failures, LogMemory, PartitionLogConfig,
     cache::TailCache,
     envelope::TopicStamp,
-    partition::MergeProgress,
+    failures::LogId,
+    partition::{ChainLocks, ErasureProgress, MergeProgress},
     retention::Rule,
     schedule::Schedule,
     source::{BookieSource, LedgerSource},
@@ -98,6 +99,9 @@ pub struct LogContext {
     pub(crate) schedule: Mutex<Schedule>,
     /// Of the partitions with long chains. No other lock is taken while this one is held.
     pub(crate) merges: Mutex<BTreeMap<PartitionId, MergeProgress>>,
+    /// Of all partitions, if there is an erasure time. No other lock is taken while this one is held.
+    pub(crate) erasures: Mutex<BTreeMap<LogId, ErasureProgress>>,
+    pub(crate) chain_locks: ChainLocks,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Pool,
@@ -117,6 +121,8 @@ pub struct LogContext {
     pub(crate) trims: Arc<Semaphore>,
     /// One compaction at a time: its table of keys is the only large thing that it holds.
     pub(crate) compactions: Arc<Semaphore>,
+    /// One merge or erasure at a time, beside that compaction.
+    pub(crate) copies: Arc<Semaphore>,
     pub(crate) compaction_pace: Pace,
     pub(crate) compaction: Arc<CompactionCounters>,
 }
@@ -171,6 +177,8 @@ impl LogContext {
             failures: Failures::default(),
             schedule: Mutex::default(),
             merges: Mutex::default(),
+            erasures: Mutex::default(),
+            chain_locks: ChainLocks::default(),
             calls: AtomicU64::new(0),
             overtaking: Mutex::default(),
             full_since: AtomicU64::new(0),
@@ -180,6 +188,7 @@ impl LogContext {
             tail_cache: TailCache::new(move |used| tail_cache.fit_cache(used)),
             trims: permits(TRIMS),
             compactions: permits(1),
+            copies: permits(1),
             compaction_pace: Pace::new(config.compaction_bytes_per_second),
             compaction: Arc::default(),
             ledgers,

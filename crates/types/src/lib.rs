@@ -10,6 +10,7 @@ pub mod digest;
 pub mod disk;
 pub mod entry;
 mod entry_run;
+pub mod erasure;
 pub mod error;
 pub mod exchange;
 mod field_error;

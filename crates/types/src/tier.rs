@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    EntryId, Epoch, FragmentSeq, LedgerId, LedgerRecord, LedgerState, Offset, PartitionId, Revision, Version,
+    ChainElement, EntryId, Epoch, FragmentSeq, LedgerId, LedgerRecord, LedgerState, Offset, PartitionId,
+    Revision, Version,
 };
 
 /// The feature level that tiered storage requires.
@@ -197,6 +198,38 @@ impl TierRecord {
     pub fn segment(&self, ledger: LedgerId) -> Option<&TierSegment> {
         self.segments.iter().find(|s| s.ledger == ledger)
     }
+
+    /// How many elements at the front of `chain` reach as far as the bucket does, or did before a rewrite.
+    #[must_use]
+    pub fn reach(&self, chain: &[ChainElement]) -> usize {
+        let last = self.segments.iter().rfind(|s| !s.is_gap());
+        let stored = last.and_then(|s| chain.iter().position(|e| e.ledger == s.ledger));
+        stored.max(self.uploading_output(chain)).map_or(0, |at| at + 1)
+    }
+
+    /// O12: the next ledger that must be uploaded even if offloading is off, because it has replaced offloaded ones. The one
+    /// whose upload was begun is first, because nothing else remembers it.
+    #[must_use]
+    pub fn owed(&self, chain: &[ChainElement]) -> Option<LedgerId> {
+        let is_missing = |at: &usize| self.segment(chain[*at].ledger).is_none();
+        let holes = (0..self.reach(chain)).filter(|at| is_missing(at) && is_output(chain, *at));
+        self.uploading_output(chain)
+            .filter(is_missing)
+            .into_iter()
+            .chain(holes)
+            .next()
+            .map(|at| chain[at].ledger)
+    }
+
+    fn uploading_output(&self, chain: &[ChainElement]) -> Option<usize> {
+        let ledger = self.upload?.ledger?;
+        chain.iter().position(|e| e.ledger == ledger).filter(|at| is_output(chain, *at))
+    }
+}
+
+/// Only a ledger that a rewrite has produced is newer than one after it.
+fn is_output(chain: &[ChainElement], at: usize) -> bool {
+    chain[at..].iter().any(|later| later.ledger < chain[at].ledger)
 }
 
 /// An object that is no longer needed and has yet to be deleted.

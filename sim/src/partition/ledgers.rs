@@ -16,7 +16,7 @@ use super::{
 };
 use crate::hash::Part;
 
-fn close_at(w: &World, ledger: LedgerId, batches: usize) -> Option<CloseLedger> {
+pub(super) fn close_at(w: &World, ledger: LedgerId, batches: usize) -> Option<CloseLedger> {
     let entries = w.store(ledger)?.entries(batches);
     Some(CloseLedger {
         ledger,

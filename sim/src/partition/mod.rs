@@ -10,6 +10,7 @@ mod owner;
 mod parts;
 mod questions;
 pub mod quorum;
+mod rewrites;
 mod scope;
 mod seen;
 mod steps;

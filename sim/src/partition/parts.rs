@@ -84,4 +84,7 @@ pub(super) struct Left {
     pub(super) changes: u8,
     pub(super) fences: u8,
     pub(super) questions: u8,
+    pub(super) truncations: u8,
+    pub(super) merges: u8,
+    pub(super) erasures: u8,
 }

@@ -26,6 +26,14 @@ pub struct PartitionScope {
     pub changes: u8,
     /// Recoveries that the auditor begins while the owner lives.
     pub fences: u8,
+    /// Moves of the log start by one offset.
+    pub truncations: u8,
+    /// Merges of the ledgers that may be replaced.
+    pub merges: u8,
+    /// Rewrites of the first ledger without the batches before the log start.
+    pub erasures: u8,
+    /// A rewrite leaves out the first batch that it should copy (off: as in production).
+    pub lossy_rewrites: bool,
     /// A ledger that is closed in order gets an `index` entry before.
     pub indexes: bool,
     /// Creations of ledgers and beginnings of recoveries are messages too; else they arrive at once.
@@ -83,6 +91,10 @@ impl PartitionScope {
             unheard: 0,
             changes: 0,
             fences: 0,
+            truncations: 0,
+            merges: 0,
+            erasures: 0,
+            lossy_rewrites: false,
             indexes: false,
             all_commands: false,
             links: false,

@@ -13,6 +13,7 @@ use super::{
     parts::{Acked, Index, Sent, Store},
     questions,
     quorum::{PARTITION, broker},
+    rewrites,
     world::{Act, World, holds},
 };
 use crate::hash::Part;
@@ -81,6 +82,9 @@ pub(super) fn apply(scope: &PartitionScope, w: &mut World, a: Act) {
                 send(w, n, Command::Close { close, epoch });
             }
         }
+        Act::Truncate(n) => rewrites::truncate(w, n),
+        Act::Merge(n) => rewrites::merge(scope, w, n),
+        Act::Erase(n) => rewrites::erase(scope, w, n),
         Act::Ask(n) => questions::ask(w, n),
         Act::Prove(n) => questions::prove(scope, w, n),
         Act::Hasten(n) => owner(w, n, |o| (o.waits, o.open) = (None, None)),

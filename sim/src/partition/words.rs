@@ -35,6 +35,9 @@ pub(super) fn describe(w: &World, a: Act) -> String {
         Act::Fence(l) => format!("the auditor recovers ledger {l}, whose owner lives"),
         Act::Roll(n) => format!("broker {n} rolls"),
         Act::Close(n) => format!("broker {n} closes its ledger"),
+        Act::Truncate(n) => format!("broker {n} moves the log start"),
+        Act::Merge(n) => format!("broker {n} merges ledgers"),
+        Act::Erase(n) => format!("broker {n} rewrites its first ledger without the deleted batches"),
         Act::Ask(n) => format!("somebody asks broker {n} about the end"),
         Act::Prove(n) => {
             let open = w.owners.get(usize::from(n)).and_then(|o| o.open.as_ref());

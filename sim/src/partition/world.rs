@@ -9,6 +9,7 @@ use super::{
     owner::{Open, Owner},
     parts::{Acked, Left, Sent, Store},
     quorum::{PARTITION, Quorum, broker},
+    rewrites,
     seen::Seen,
     steps, words,
 };
@@ -87,6 +88,12 @@ pub enum Act {
     Prove(u8),
     /// It takes its close for done.
     Hasten(u8),
+    /// An owner moves the log start by one offset.
+    Truncate(u8),
+    /// An owner writes one ledger for several, and sends the swap.
+    Merge(u8),
+    /// An owner writes its first ledger again without the batches before the log start, and sends the swap.
+    Erase(u8),
     /// The auditor removes a ledger.
     Remove(LedgerId),
     /// Bookies collect a ledger that does not exist any more.
@@ -132,7 +139,12 @@ impl World {
             let own = batches.iter().take(end).enumerate();
             out.extend(own.map(|(i, b)| (e.base_offset.0 + i64::try_from(i).unwrap_or(0), *b)));
         }
+        out.retain(|(offset, _)| *offset >= self.log_start());
         out
+    }
+
+    pub(super) fn log_start(&self) -> i64 {
+        self.quorum.partition().map_or(0, |p| p.log_start.0)
     }
 }
 
@@ -163,6 +175,9 @@ impl Model for PartitionModel {
                 changes: s.changes,
                 fences: s.fences,
                 questions: s.questions,
+                truncations: s.truncations,
+                merges: s.merges,
+                erasures: s.erasures,
             },
             wrong: None,
         }
@@ -200,6 +215,7 @@ impl Model for PartitionModel {
             if o.serving && (o.asked.is_some() || self.0.early_proofs && w.left.questions > 0 && !o.proof) {
                 out.push(Act::Prove(n));
             }
+            rewrites::actions(w, n, out);
             if !o.serving && o.waits.is_none() {
                 out.push(Act::TakeOver(n));
             }
@@ -302,7 +318,7 @@ impl Model for PartitionModel {
             }
         }
         let log = w.log();
-        for a in &w.acked {
+        for a in w.acked.iter().filter(|a| a.offset >= w.log_start()) {
             if !log.contains(&(a.offset, a.batch)) {
                 return Some(format!(
                     "L: batch {} was acknowledged at {} and is not there",
@@ -310,7 +326,7 @@ impl Model for PartitionModel {
                 ));
             }
         }
-        for a in &w.served {
+        for a in w.served.iter().filter(|a| a.offset >= w.log_start()) {
             if !log.contains(&(a.offset, a.batch)) {
                 return Some(format!(
                     "S: a reader got batch {} at {}, and the next one does not",
@@ -328,7 +344,7 @@ impl Model for PartitionModel {
         }
         let chain = w.quorum.partition().map(|p| p.chain.as_slice()).unwrap_or_default();
         for pair in chain.windows(2) {
-            let (first, next) = (pair[0].base_offset.0, pair[1].base_offset.0);
+            let (first, next) = (pair[0].base_offset.0.max(w.log_start()), pair[1].base_offset.0);
             if let Some(gap) = (first..next).find(|o| !log.iter().any(|(offset, _)| offset == o)) {
                 return Some(format!("G: offset {gap} stands for nothing"));
             }

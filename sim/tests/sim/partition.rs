@@ -243,3 +243,16 @@ fn an_owner_recovers_a_ledger_that_the_auditor_fenced() {
     });
     holds("fenced by the auditor", fenced);
 }
+
+/// Each rewrite is reached, or one that loses a batch would go unnoticed.
+#[test]
+fn merges_and_erasures_keep_every_batch_from_the_log_start_on() {
+    let two = scope().with(|s| (s.brokers, s.batches, s.expiries, s.audits) = (1, 2, 1, true));
+    let merging = two.clone().with(|s| (s.rolls, s.merges) = (2, 1));
+    let erasing = two.with(|s| (s.rolls, s.truncations, s.erasures) = (1, 1, 1));
+    for (name, on) in [("merge", merging), ("erasure", erasing)] {
+        let off = on.clone().with(|s| s.lossy_rewrites = true);
+        broken(name, "LS", &PartitionModel(off), &PartitionModel(on.clone()));
+        holds(name, on);
+    }
+}

@@ -207,6 +207,20 @@ impl Offload {
 /// O7: a partition whose offloaded ledgers were replaced by a compaction, and whose new ledgers are not uploaded yet. A restore
 /// would end it before them. The previous catalog still names the old objects, and they are not deleted while it is the newest.
 fn pending_compaction(state: &State) -> Option<String> {
+    owed_upload(state).or_else(|| unuploaded_output(state))
+}
+
+/// O12: a partition that owes the bucket a ledger. Nothing else shows that if its topic is not offloaded.
+pub(super) fn owed_upload(state: &State) -> Option<String> {
+    let with_garbage: BTreeSet<_> = state.garbage().map(|g| g.key.partition).collect();
+    with_garbage.into_iter().find_map(|id| {
+        let topic = state.topic(id.topic).filter(|topic| !tier::is_enabled(&topic.config))?;
+        state.tier_record(id).owed(&state.partition(id)?.chain)?;
+        Some(format!("{}/{}", topic.name, id.index))
+    })
+}
+
+fn unuploaded_output(state: &State) -> Option<String> {
     // An abandoned upload has no size.
     let with_garbage: BTreeSet<_> =
         state.garbage().filter(|g| g.bytes > 0).map(|g| g.key.partition).collect();

@@ -1,6 +1,9 @@
 //! `Compact`: what key compaction changes in a chain (2.7).
 
-use tidemill_types::meta::{Change, Compaction, CompactionStep, MAX_BATCH, MERGE_LEVEL, Rejection, Reply};
+use tidemill_types::meta::{
+    Change, Compaction, CompactionStep, MAX_BATCH, MERGE_LEVEL, REWRITE_LEVEL, Rejection, Reply,
+};
+use tidemill_types::tier::TierKey;
 use tidemill_types::{ChainElement, LedgerId, LedgerState, Offset, PartitionRecord, SessionId, Version};
 
 use super::link::end_of;
@@ -33,8 +36,29 @@ impl State {
                 let at = self.check_merge(&p, old)?;
                 self.swap(p, at, old, new, out)
             }
+            CompactionStep::SwapOffloaded { old, new, upload, id } => {
+                self.check_rewrite_level()?;
+                let is_prefix = old.first() == p.chain.first().map(|e| &e.ledger);
+                let at = if is_prefix { 0 } else { self.check_merge(&p, old)? };
+                if !new.contains(upload) {
+                    return Err(invalid("upload", "one of the new ledgers"));
+                }
+                let key = TierKey { partition: p.id, ledger: Some(*upload), id: *id };
+                self.check_new_upload(key)?;
+                let reply = self.swap(p, at, old, new, out)?;
+                self.record_upload(key);
+                Ok(reply)
+            }
             CompactionStep::Discard { ledgers } => self.discard(&p, ledgers),
         }
+    }
+
+    pub(super) fn check_rewrite_level(&self) -> Result<(), Rejection> {
+        let level = self.counters.feature_level;
+        if level < REWRITE_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: REWRITE_LEVEL, level });
+        }
+        Ok(())
     }
 
     /// The position in the chain at which a merge of `old` starts.

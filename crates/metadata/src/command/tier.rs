@@ -34,6 +34,7 @@ impl State {
                     TierStep::Collapse { old, manifest, expired } => {
                         self.collapse(p, old, manifest, expired, out)
                     }
+                    TierStep::Split { old, front, rest } => self.split(p, *old, front, rest, out),
                 }
             }
             TierCommand::Forget(keys) => {
@@ -63,18 +64,29 @@ impl State {
         if let Some(ledger) = key.ledger {
             self.uploadable(p, ledger)?;
         }
-        let mut tier = self.tier_record(p.id);
-        if tier.upload == Some(key) {
-            return Ok(());
+        if self.tiers.get(&p.id).is_none_or(|tier| tier.upload != Some(key)) {
+            self.check_new_upload(key)?;
+            self.record_upload(key);
         }
-        if self.garbage.contains(&key) || tier.segments.iter().any(|s| s.object.id == key.id) {
+        Ok(())
+    }
+
+    pub(super) fn check_new_upload(&self, key: TierKey) -> Result<(), Rejection> {
+        let tier = self.tiers.get(&key.partition);
+        if self.garbage.contains(&key)
+            || tier.is_some_and(|t| t.segments.iter().any(|s| s.object.id == key.id))
+        {
             return Err(conflict(format_args!("upload ID {} was used before", key.id)));
         }
+        Ok(())
+    }
+
+    pub(super) fn record_upload(&mut self, key: TierKey) {
+        let mut tier = self.tier_record(key.partition);
         if let Some(unfinished) = tier.upload.replace(key) {
             self.abandon_upload(unfinished);
         }
         self.put_tier(tier);
-        Ok(())
     }
 
     /// O2: only the recorded upload can become a segment, so any other object can be deleted at any time.
@@ -190,12 +202,70 @@ impl State {
         for s in expired.iter().filter(|s| !s.is_gap()) {
             self.put_garbage(s.key(p.id), false, s.object.size);
         }
+        let element = self.put_manifest(&p, manifest);
+        p.chain.splice(at..at + old.len(), [element]);
+        p.version.0 += 1;
+        self.put_partition(p, out);
+        Ok(())
+    }
+
+    /// Gives an uploaded manifest its ID and its records.
+    fn put_manifest(&mut self, p: &PartitionRecord, manifest: &TierSegment) -> ChainElement {
         let ledger = LedgerId(self.counters.next_ledger);
         self.counters.next_ledger += 1;
         let manifest = TierSegment { ledger, offloaded_ms: self.counters.wall_ms, ..*manifest };
         self.put_ledger(manifest.ledger_record(p.id, p.epoch));
-        self.finish_upload(&p, manifest);
-        p.chain.splice(at..at + old.len(), [ChainElement { ledger, base_offset: start }]);
+        self.finish_upload(p, manifest);
+        ChainElement { ledger, base_offset: manifest.base_offset }
+    }
+
+    /// O4 in reverse. Every object of a ledger stays in use.
+    fn split(
+        &mut self,
+        mut p: PartitionRecord,
+        old: LedgerId,
+        front: &[TierSegment],
+        rest: &TierSegment,
+        out: &mut Vec<Change>,
+    ) -> Result<(), Rejection> {
+        self.check_rewrite_level()?;
+        check_len("front", front.len(), 1)?;
+        let at = position(&p, old)?;
+        let whole = self.tier_segment(p.id, old).copied();
+        let Some((whole, summary)) = whole.and_then(|s| Some((s, s.manifest?))) else {
+            return Err(conflict(format_args!("ledger {old} is not a manifest")));
+        };
+        if rest.manifest.is_none() || rest.records == 0 || rest.last_entry != EntryId::FIRST {
+            return Err(invalid("rest", "a manifest that covers at least one offset"));
+        }
+        let mut next = whole.base_offset;
+        for (i, s) in front.iter().enumerate() {
+            let is_listed = (summary.min_ledger..=summary.max_ledger).contains(&s.ledger);
+            let is_taken = self.ledger(s.ledger).is_some() || front[..i].iter().any(|f| f.ledger == s.ledger);
+            if s.manifest.is_some() || s.records == 0 || s.base_offset != next || !is_listed || is_taken {
+                return Err(invalid("front", format_args!("the first ledgers of manifest {old}, in order")));
+            }
+            next = end_of(next, s.records)?;
+        }
+        if rest.base_offset != next || end_of(next, rest.records)? != whole.end() {
+            return Err(conflict(format_args!("the manifest does not cover {next} to {}", whole.end())));
+        }
+        self.check_upload(rest.key(p.id))?;
+
+        self.take_segment(p.id, old);
+        self.put_garbage(whole.key(p.id), false, whole.object.size);
+        self.drop_ledger(old);
+        let mut tier = self.tier_record(p.id);
+        let first = tier.segments.partition_point(|s| s.base_offset < whole.base_offset);
+        tier.segments.splice(first..first, front.iter().copied());
+        self.put_tier(tier);
+        let mut elements = Vec::with_capacity(front.len() + 1);
+        for s in front {
+            self.put_ledger(s.ledger_record(p.id, p.epoch));
+            elements.push(ChainElement { ledger: s.ledger, base_offset: s.base_offset });
+        }
+        elements.push(self.put_manifest(&p, rest));
+        p.chain.splice(at..=at, elements);
         p.version.0 += 1;
         self.put_partition(p, out);
         Ok(())

@@ -13,7 +13,7 @@ mod usage;
 use std::sync::Arc;
 
 use tidemill_types::meta::{Change, Command, ControlAction, ControlCommand, Rejection, Reply, Request};
-use tidemill_types::meta::{Compaction, CompactionStep, MERGE_LEVEL};
+use tidemill_types::meta::{Compaction, CompactionStep, MERGE_LEVEL, REWRITE_LEVEL, TierCommand, TierStep};
 use tidemill_types::restore::{ImportScope, RestoreCommand};
 use tidemill_types::tier::{Garbage, TIER_LEVEL, TierKey, TierRecord};
 use tidemill_types::{
@@ -203,6 +203,8 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::ApplyCheckedTopics(_), .. })
         | Command::DeleteRecords { .. } => tidemill_types::protection::PROTECTION_LEVEL,
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
+        Command::Compact(Compaction { step: CompactionStep::SwapOffloaded { .. }, .. })
+        | Command::Tier(TierCommand::Step { step: TierStep::Split { .. }, .. }) => REWRITE_LEVEL,
         Command::Compact(Compaction { step: CompactionStep::Merge { .. }, .. }) => MERGE_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
         Command::Restore(RestoreCommand::RaiseGeneration { .. }) => {

@@ -6,6 +6,7 @@
 //!
 //! | file | decides |
 //! | --- | --- |
+//! | `planner` | which ledgers any rewrite may replace, and what the bucket gets for them |
 //! | `plan` | whether a pass is due, and over which ledgers |
 //! | `keys` | the last offset of each key within a byte budget |
 //! | `filter` | which records of a batch stay |
@@ -18,6 +19,7 @@ pub mod keys;
 pub mod merge;
 pub mod packer;
 pub mod plan;
+pub mod planner;
 #[cfg(test)]
 mod tests;
 pub mod turn;
@@ -26,4 +28,5 @@ pub use filter::{Bounds, Filter, Filtered};
 pub use keys::{KeyMap, Put};
 pub use packer::{Packed, Packer, PackerConfig};
 pub use plan::{Decision, Piece, Rule, decide};
+pub use planner::{InBucket, Placed, Planner, Rewrite};
 pub use turn::Turn;

@@ -65,6 +65,7 @@ pub struct Packer {
     max_timestamp_ms: i64,
     so_far_ms: i64,
     state: Option<(EntryId, Vec<Bytes>)>,
+    cut: Option<Offset>,
 }
 
 impl Packer {
@@ -87,11 +88,26 @@ impl Packer {
             max_timestamp_ms: -1,
             so_far_ms: -1,
             state: None,
+            cut: None,
+        }
+    }
+
+    /// Makes a ledger begin at `offset`, which is where one of the input begins.
+    #[must_use]
+    pub fn cut_at(self, offset: Option<Offset>) -> Self {
+        Self { cut: offset, ..self }
+    }
+
+    /// Called before anything that concerns the offsets from `offset` on.
+    fn reach(&mut self, offset: Offset, out: &mut Vec<Packed>) {
+        if let Some(cut) = self.cut.take_if(|cut| *cut <= offset) {
+            self.close(cut, out);
         }
     }
 
     /// Takes a batch whose bytes carry its base offset; batches come in order.
     pub fn add(&mut self, batch: &StoredBatch, header: &BatchHeader, out: &mut Vec<Packed>) {
+        self.reach(batch.base_offset, out);
         let end = Offset(batch.base_offset.0 + i64::from(header.last_offset_delta) + 1);
         let first = if self.body.is_empty() { batch.base_offset } else { self.first };
         let span = end.0 - first.0;
@@ -123,6 +139,7 @@ impl Packer {
 
     /// Offsets up to `to` are lost, as far as nothing stands there: readers go on being told so.
     pub fn lost(&mut self, to: Offset, out: &mut Vec<Packed>) {
+        self.reach(Offset(to.0 - 1), out);
         self.flush(out);
         if to > self.first {
             self.push(self.envelope(Kind::Lost, to), Vec::new(), out);
@@ -132,6 +149,7 @@ impl Packer {
 
     /// Everything below `at` was looked through; what comes now is a rest.
     pub fn begin_rest(&mut self, at: Offset, out: &mut Vec<Packed>) {
+        self.reach(at, out);
         self.close(at, out);
         self.compaction = Compaction::Rest;
     }
@@ -139,6 +157,7 @@ impl Packer {
     /// Ends the output at `end`, behind which the next ledger of the chain begins: with the producers' state as of there, in
     /// pieces (none when it is not known), and the time of the last append that is replaced.
     pub fn finish(mut self, end: Offset, time_ms: i64, state: Vec<Bytes>, out: &mut Vec<Packed>) {
+        self.reach(Offset(end.0 - 1), out);
         self.time_ms = self.time_ms.max(time_ms);
         self.state = (!state.is_empty()).then_some((EntryId::NONE, state));
         if end > self.base {

@@ -7,6 +7,7 @@
 //! | `retention` | schedule | moves the log start and frees the ledgers before it |
 //! | `compactor` | progress | key compaction |
 //! | `merger` | none; the broker keeps its progress | merges runs of small ledgers |
+//! | `eraser` | none; the broker keeps its progress | rewrites ledgers with deleted records within the erasure time |
 //! | `offloader` | progress | uploads ledgers to object storage and drops them from the bookies |
 //!
 //! The parts share the immutable `owner`, the `chain` and the `tail`. Reader, retention and compactor are short-lived views that
@@ -17,6 +18,7 @@ mod appender;
 mod chain;
 mod compactor;
 pub(crate) mod entries;
+mod eraser;
 mod force_close;
 mod found;
 mod merger;
@@ -66,7 +68,9 @@ pub use self::{
     reader::{MIN_MERGED_BATCHES, release_removed},
     size::{SizeMemo, StoredBytes},
 };
-pub(crate) use self::{merger::MergeProgress, replay::replay_start};
+pub(crate) use self::{
+    eraser::ErasureProgress, merger::MergeProgress, replay::replay_start, swap::ChainLocks,
+};
 
 /// One owned partition in one epoch. Work is driven by the callers' futures, by [`PartitionLog::maintain`], and, only
 /// while a ledger is open or the chain is being changed, by one task.
@@ -425,6 +429,10 @@ impl PartitionLog {
         if self.merger().claim_run(now) {
             let log = self.clone();
             tokio::spawn(async move { log.merger().run().await });
+        }
+        if self.eraser().is_some_and(|eraser| eraser.claim_run(now)) {
+            let log = self.clone();
+            tokio::spawn(async move { log.erase().await });
         }
         if self.offloader().claim_run(now) {
             let log = self.clone();

@@ -104,6 +104,7 @@ impl Drop for PartitionLog {
     fn drop(&mut self) {
         self.owner.ctx.failures.forget(self.owner.log_id());
         self.owner.ctx.merges.lock().remove(&self.owner.id);
+        self.owner.ctx.erasures.lock().remove(&self.owner.log_id());
         self.owner.ctx.schedule.lock().reset(self.owner.id);
     }
 }

@@ -26,6 +26,8 @@ pub struct Leftover {
     pub objects: u64,
     /// Their size, bytes.
     pub bytes: u64,
+    /// When the oldest was last needed, in ms of quorum time.
+    pub since_ms: Option<i64>,
 }
 
 impl Tier {
@@ -39,6 +41,7 @@ impl Tier {
             while let Some(page) = self.next_garbage(&mut after).await? {
                 left.objects += page.len() as u64;
                 left.bytes += page.iter().map(|g| g.bytes).sum::<u64>();
+                left.since_ms = page.iter().map(|g| g.since_ms).chain(left.since_ms).min();
             }
             Ok(left)
         })

@@ -1,5 +1,5 @@
 //! Tiered storage: what all partitions of a broker share. The protocol is in `docs/protocol/offload.md`, whose rules are named
-//! O1 to O11 here. The part that runs for each partition is `partition::offloader`.
+//! O1 to O12 here. The part that runs for each partition is `partition::offloader`.
 
 mod cleaner;
 mod config;
@@ -16,12 +16,13 @@ mod waits;
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicU32, Ordering},
 };
 
 use parking_lot::Mutex;
 use tidemill_ledger::MetaError;
 use tidemill_offload::{BlockCache, ObjectKey, ObjectReader, ObjectRef, Store, StoreError};
+use tidemill_pack::PACK_LEVEL;
 use tidemill_types::{
     BookieId, PartitionId, TopicConfig,
     meta::{Answer, PartitionView, Query, TierAnswer, TierQuery},
@@ -29,12 +30,12 @@ use tidemill_types::{
 };
 use tokio::sync::Semaphore;
 
-pub(crate) use self::source::TieredSource;
 pub use self::{
     cleaner::Leftover,
     config::{LocalTime, Policy, TierConfig, is_enabled},
     status::{OffloadError, TierCounters, TierStatus},
 };
+pub(crate) use self::{config::millis, source::TieredSource};
 use self::{lookup::Manifests, space::Space, waits::Waits};
 use crate::{FetchError, PartitionMeta};
 
@@ -96,10 +97,8 @@ impl From<TierError> for FetchError {
 pub struct Tier {
     meta: Arc<dyn PartitionMeta>,
     bucket: Option<Bucket>,
-    /// The cluster is known to have the feature level, which is never lowered.
-    supported: AtomicBool,
-    /// The feature level is known to allow packed entries in objects.
-    packs: AtomicBool,
+    /// The highest feature level that the cluster is known to have. It is never lowered.
+    level: AtomicU32,
     compaction_held: AtomicBool,
     holds: hold::Holds,
     manifests: Manifests,
@@ -121,8 +120,7 @@ impl Tier {
             compaction_held: AtomicBool::new(false),
             holds: hold::Holds::default(),
             bucket,
-            supported: AtomicBool::new(false),
-            packs: AtomicBool::new(false),
+            level: AtomicU32::new(0),
             manifests: Manifests::default(),
             waits: Waits::default(),
             space: Mutex::default(),
@@ -156,30 +154,29 @@ impl Tier {
         self.bucket.as_ref().filter(|bucket| bucket.store.is_writable())
     }
 
-    /// Whether the cluster's feature level allows offloading. An older quorum cannot even decode the queries.
-    pub(crate) async fn is_supported(&self) -> Result<bool, MetaError> {
-        if !self.known_supported() {
+    /// The cluster's feature level. The quorum is asked only while it is not known to be `wanted` or more.
+    pub(crate) async fn level(&self, wanted: u32) -> Result<u32, MetaError> {
+        if self.level.load(Ordering::Relaxed) < wanted {
             let Answer::Cluster(info) = self.meta.query(Query::Cluster).await? else {
                 return Err(unexpected());
             };
-            self.supported.fetch_or(info.feature_level >= TIER_LEVEL, Ordering::Relaxed);
+            self.level.fetch_max(info.feature_level, Ordering::Relaxed);
         }
-        Ok(self.known_supported())
+        Ok(self.level.load(Ordering::Relaxed))
+    }
+
+    /// Whether the cluster's feature level allows offloading. An older quorum cannot even decode the queries.
+    pub(crate) async fn is_supported(&self) -> Result<bool, MetaError> {
+        Ok(self.level(TIER_LEVEL).await? >= TIER_LEVEL)
     }
 
     /// Whether the cluster's feature level allows packed entries in objects.
     pub(crate) async fn may_pack(&self) -> Result<bool, MetaError> {
-        if !self.packs.load(Ordering::Relaxed) {
-            let Answer::Cluster(info) = self.meta.query(Query::Cluster).await? else {
-                return Err(unexpected());
-            };
-            self.packs.fetch_or(info.feature_level >= tidemill_pack::PACK_LEVEL, Ordering::Relaxed);
-        }
-        Ok(self.packs.load(Ordering::Relaxed))
+        Ok(self.level(PACK_LEVEL).await? >= PACK_LEVEL)
     }
 
     pub(crate) fn known_supported(&self) -> bool {
-        self.supported.load(Ordering::Relaxed)
+        self.level.load(Ordering::Relaxed) >= TIER_LEVEL
     }
 
     /// A linearizable read of a partition and its objects. `None` if it does not exist.

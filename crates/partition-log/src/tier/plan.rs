@@ -65,11 +65,12 @@ pub struct Wait {
     pub needs_ledger: bool,
 }
 
-/// Decides. Freeing the bookies comes first, then keeping the metadata small, then uploading.
+/// Decides. Freeing the bookies comes first, then giving the bucket back what a rewrite took, then keeping the metadata small, then uploading.
 #[must_use]
 pub fn decide(facts: &Facts<'_>) -> Action {
     let mut wait = Wait::default();
     (facts.drop_local(&mut wait).map(Action::DropLocal))
+        .or_else(|| facts.owed().map(Action::Upload))
         .or_else(|| facts.empty().map(Action::RemoveEmpty))
         .or_else(|| facts.expired_manifest().or_else(|| facts.long_run()).map(Action::Collapse))
         .or_else(|| facts.sealed().map(Action::Upload))
@@ -89,6 +90,10 @@ impl Facts<'_> {
 
     fn segment(&self, ledger: &LedgerRecord) -> Option<&TierSegment> {
         self.tier.segment(ledger.id).filter(|_| !self.skip.contains(&ledger.id))
+    }
+
+    fn owed(&self) -> Option<LedgerId> {
+        self.tier.owed(&self.view.partition.chain).filter(|ledger| !self.skip.contains(ledger))
     }
 
     fn sealed(&self) -> Option<LedgerId> {

@@ -104,6 +104,16 @@ impl Bookie {
         self.gone.load(Ordering::SeqCst)
     }
 
+    /// The bytes of all its entries.
+    pub(crate) fn stored(&self) -> Vec<u8> {
+        self.ledgers
+            .lock()
+            .values()
+            .flat_map(|l| l.entries.values())
+            .flat_map(|e| e.bytes().to_vec())
+            .collect()
+    }
+
     pub(crate) fn entries(&self, ledger: LedgerId) -> usize {
         self.ledgers.lock().get(&ledger).map_or(0, |l| l.entries.len())
     }

@@ -1,6 +1,7 @@
 //! The command of key compaction (2.7).
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::{Epoch, LedgerId, PartitionId};
 
@@ -17,6 +18,8 @@ pub struct Compaction {
 
 /// The feature level that [`CompactionStep::Merge`] requires.
 pub const MERGE_LEVEL: u32 = 18;
+/// The feature level that [`CompactionStep::SwapOffloaded`] and [`TierStep::Split`](super::TierStep::Split) require.
+pub const REWRITE_LEVEL: u32 = 19;
 
 /// See [`Compaction`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,5 +44,17 @@ pub enum CompactionStep {
         old: Vec<LedgerId>,
         /// As for `Swap`.
         new: Vec<LedgerId>,
+    },
+    /// A `Swap` or `Merge` of the last ledger that the bucket has. It also begins an upload, which tells every later owner how
+    /// far the bucket must reach again (O12).
+    SwapOffloaded {
+        /// As for `Swap` if it is a prefix of the chain, and otherwise as for `Merge`.
+        old: Vec<LedgerId>,
+        /// As for `Swap`.
+        new: Vec<LedgerId>,
+        /// The last of `new` that must be uploaded.
+        upload: LedgerId,
+        /// A new ID for that upload.
+        id: Uuid,
     },
 }

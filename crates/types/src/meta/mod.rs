@@ -22,7 +22,7 @@ pub use command::{
     EnsembleChange, Eviction, LinkLedger, MAX_BATCH, MemberSpec, RecoveryStart, Release, Request, Roll,
     TakeOver,
 };
-pub use compaction::{Compaction, CompactionStep, MERGE_LEVEL};
+pub use compaction::{Compaction, CompactionStep, MERGE_LEVEL, REWRITE_LEVEL};
 pub use control::{
     Adoption, BookieStanding, ClaimRelease, ControlAction, ControlAnswer, ControlCommand, ControlQuery,
     ControlReply, TombstoneRef, TopicApplied, TopicDeletion, TopicDone, TopicTombstoned, TopicWish,

@@ -58,6 +58,15 @@ pub enum TierStep {
         /// The ledgers that it omits. They become garbage.
         expired: Vec<TierSegment>,
     },
+    /// Puts the first ledgers of a manifest back into the chain, so that they can be rewritten without the others.
+    Split {
+        /// The manifest.
+        old: LedgerId,
+        /// Its first ledgers, in order.
+        front: Vec<TierSegment>,
+        /// The manifest of the others, which was just uploaded. The quorum assigns its ID.
+        rest: TierSegment,
+    },
 }
 
 /// A read of the metadata of tiered storage.

@@ -10,7 +10,7 @@ use tidemill_types::{TopicRecord, recovery::SavedPartition};
 use super::{Recovery, cut::Cut};
 use crate::bucket::{
     Bucket,
-    catalog::Allow,
+    catalog::{Allow, owed_upload},
     unchanged::{self, Digest},
 };
 
@@ -73,10 +73,13 @@ impl Recovery {
         Ok(())
     }
 
-    /// Finds the objects of a cut in the current metadata. The outer error is the quorum's.
+    /// Finds the objects of a cut in the current metadata. After the outer error, a later call may find them.
     async fn look_up(&self, cut: &Cut) -> Result<Result<Found, NotSaved>, String> {
         let export = self.offload.metadata.client().export().await.map_err(|e| e.to_string())?;
         let state = State::decode(&export.bytes).map_err(|e| e.to_string())?;
+        if let Some(partition) = owed_upload(&state) {
+            return Err(format!("the rewritten ledgers of {partition} are not uploaded yet"));
+        }
         let is_excluded =
             |topic: &TopicRecord| cut.excluded.contains(&topic.id) || !tier::is_enabled(&topic.config);
         let key =

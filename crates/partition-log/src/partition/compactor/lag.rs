@@ -4,11 +4,19 @@
 use tidemill_types::{EntryId, LedgerRecord, Offset};
 
 use super::{Compactor, RewriteError, read_envelope};
-use crate::config::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG};
+use crate::{
+    config::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG},
+    tier::millis,
+};
 
 impl Compactor<'_> {
+    /// The erasure time limits it too, because only a pass removes a value that was replaced or deleted.
     pub(super) fn max_lag_ms(&self) -> Option<i64> {
-        self.appender.config().settings.parse(MAX_COMPACTION_LAG)
+        let settings = &self.appender.config().settings;
+        let erasure = self.owner.ctx.config.erasure.filter(|_| !self.appender.is_internal());
+        let min_ms = || settings.parse::<i64>(MIN_COMPACTION_LAG).unwrap_or(0);
+        let for_erasure = erasure.map(|time| min_ms().saturating_add(millis(time.wait())));
+        settings.parse(MAX_COMPACTION_LAG).into_iter().chain(for_erasure).min()
     }
 
     /// When the first record of the `dirty` ledgers reaches the maximum lag, in ms, if there is such a record and such a lag.

@@ -12,7 +12,7 @@ mod input;
 mod lag;
 mod pass;
 mod settle;
-mod sparse;
+pub(super) mod sparse;
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -20,15 +20,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{
-    Cleanup, LedgerId, LedgerRecord, Offset,
-    meta::{MAX_BATCH, PartitionView},
-};
+use tidemill_types::{Cleanup, LedgerId, LedgerRecord, Offset, meta::MAX_BATCH};
 
 use self::pass::Job;
 use super::{
     appender::{Appender, Room},
-    chain::{Chain, closed_ledgers, newest_with_records},
+    chain::Chain,
     entries::read_envelope,
     owner::Owner,
     reader::Reader,
@@ -198,28 +195,26 @@ impl<'a> Compactor<'a> {
 
     async fn run_once(&self) -> Result<Outcome, RewriteError> {
         let ctx = &self.owner.ctx;
+        let _lock = ctx.chain_locks.lock(self.owner.log_id()).await;
         let Ok(_permit) = ctx.compactions.acquire().await else { return Ok(Outcome::NotYet) };
         if ctx.tier.holds_compaction_of(&self.appender.config()) {
             return Ok(Outcome::NotYet);
         }
         self.discard_orphans().await?;
-        let view = self.appender.refresh().await?;
+        // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
+        let mut planner = self.swapper().planner(usize::MAX).await?;
         let cleanup = self.appender.config().cleanup;
         if !self.may_compact() {
             return Ok(Outcome::NotDue);
         }
-        // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
-        let unfolded = ctx.tier.unfold(&view, usize::MAX).await.map_err(crate::FetchError::from)?;
-        let ends_with_snapshot = replay::ends_with_snapshot(&*ctx.source, &view.ledgers).await?;
-        let (mut input, waits_for_snapshot) = self.compactable(&unfolded.view, ends_with_snapshot);
-        let (closed, stable) = (input.len(), self.appender.last_stable_offset());
-        input
-            .retain(|(ledger, base)| base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)) <= stable.0);
-        let waits_for_transaction = input.len() < closed;
+        let waits_for_snapshot = self.appender.open_ledger().is_some() && !planner.has_newer_snapshot;
+        let ends_with_snapshot = replay::ends_with_snapshot(&*ctx.source, &planner.view.ledgers).await?;
+        planner.has_newer_snapshot |= ends_with_snapshot;
+        let mut input = planner.replaceable();
+        let waits_for_transaction = input.len() < planner.superseded().len();
         let waits_for_lag = self.hold_back_recent(&mut input).await?;
-        let manifests = unfolded.manifests;
-        if let Some(next) = unfolded.view.partition.chain.get(input.len())
-            && let Some(cut) = pass::manifest_around(&manifests, next.base_offset)
+        if let Some(next) = planner.view.partition.chain.get(input.len())
+            && let Some(cut) = planner.manifest_around(next.base_offset)
         {
             input.retain(|(_, base)| *base < cut.base_offset);
         }
@@ -256,37 +251,21 @@ impl<'a> Compactor<'a> {
             rule.min_dirty_permille = 0;
         }
         let waits = waits_for_snapshot || waits_for_transaction || waits_for_lag || waits_for_ledger;
-        let (clean, mut end) = match (decide(&pieces, rule), end_of(&pieces)) {
-            (Decision::Run { clean }, Some(end)) => (clean, end),
-            _ if waits => return Ok(Outcome::NotYet),
-            _ => return Ok(Outcome::NotDue),
+        let clean = match decide(&pieces, rule) {
+            Decision::Run { clean } => clean,
+            Decision::Wait if waits => return Ok(Outcome::NotYet),
+            Decision::Wait => return Ok(Outcome::NotDue),
         };
-        // One swap names a limited number of ledgers, so the next pass takes the rest.
-        if input.len() > MAX_BATCH && clean < MAX_BATCH && manifests.is_empty() {
-            end = input[MAX_BATCH].1;
-            input.truncate(MAX_BATCH);
+        let Some(rewrite) = planner.front(&input) else { return Ok(Outcome::NotYet) };
+        if rewrite.input.len() <= clean && rewrite.input.len() < input.len() {
+            return Err(RewriteError::cannot(
+                "compact",
+                "it has more compacted ledgers than one swap can name",
+            ));
         }
         ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
         let _running = RunningGuard(&ctx.compaction);
-        self.pass(Job { input, manifests, clean, end, log_start }).await.map(|()| Outcome::Compacted)
-    }
-
-    /// The closed ledgers that a pass may rewrite: neither the last of the chain nor the newest with the producer state. Also returns
-    /// whether one is held back only until the open ledger has its snapshot.
-    fn compactable(
-        &self,
-        view: &PartitionView,
-        ends_with_snapshot: bool,
-    ) -> (Vec<(LedgerRecord, Offset)>, bool) {
-        let open = self.appender.open_ledger();
-        let has_snapshot = open.is_some_and(|open| open.has_snapshot);
-        let limit = if has_snapshot || ends_with_snapshot {
-            usize::MAX
-        } else {
-            newest_with_records(view).unwrap_or(0)
-        };
-        let input = closed_ledgers(view).take(limit.min(view.ledgers.len().saturating_sub(1)));
-        (input.map(|(l, base)| (l.clone(), base)).collect(), open.is_some() && !has_snapshot)
+        self.pass(&planner, Job { rewrite, clean, log_start }).await.map(|()| Outcome::Compacted)
     }
 
     /// Describes the input to the planner. Ledgers after the first dirty one count as dirty without being read.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use tidemill_memory::Charge;
 use tidemill_record::BatchHeader;
 use tidemill_runtime::defaults::COMPACTION_KEYS_BYTES;
-use tidemill_types::{Cleanup, LedgerId, LedgerRecord, Offset, tier::TierSegment};
+use tidemill_types::{Cleanup, LedgerRecord, Offset};
 
 use super::{
     Compactor,
@@ -13,7 +13,9 @@ use super::{
 };
 use crate::{
     StoredBatch,
-    compaction::{Bounds, Filter, KeyMap, Packed, Packer, PackerConfig, Put, filter::is_untouched},
+    compaction::{
+        Bounds, Filter, KeyMap, Packed, Packer, PackerConfig, Planner, Put, Rewrite, filter::is_untouched,
+    },
     config::{roll_bytes, roll_ms},
     partition::{
         entries::STORED_LIMITS,
@@ -30,14 +32,9 @@ const MIN_KEY_BYTES: u64 = 1 << 20;
 
 /// The work of one pass.
 pub(super) struct Job {
-    /// The ledgers to rewrite, with their base offsets.
-    pub(super) input: Vec<(LedgerRecord, Offset)>,
-    /// The manifests that stand for some of them in the chain.
-    pub(super) manifests: Vec<TierSegment>,
-    /// How many of the ledgers are clean.
+    pub(super) rewrite: Rewrite,
+    /// How many of its ledgers are clean.
     pub(super) clean: usize,
-    /// Base offset of the ledger after them.
-    pub(super) end: Offset,
     pub(super) log_start: Offset,
 }
 
@@ -55,22 +52,22 @@ struct KeyIndex {
 }
 
 impl Compactor<'_> {
-    pub(super) async fn pass(&self, mut job: Job) -> Result<(), RewriteError> {
+    pub(super) async fn pass(&self, planner: &Planner, mut job: Job) -> Result<(), RewriteError> {
         let started = self.owner.ctx.clock.boottime();
         self.note_progress(0);
         let mut memory = self.key_memory();
         let index = self.index_keys(&job, &mut memory).await?;
-        let can_end = |(_, base): &(LedgerRecord, Offset)| manifest_around(&job.manifests, *base).is_none();
-        if let Some(n) = (index.ledgers..job.input.len()).find(|n| can_end(&job.input[*n])) {
-            job.end = job.input[n].1;
-            job.input.truncate(n);
+        let input = &job.rewrite.input;
+        let end = (index.ledgers..input.len()).find(|n| planner.manifest_around(input[*n].1).is_none());
+        if let Some(shorter) = end.and_then(|n| planner.front(&input[..n])) {
+            job.rewrite = shorter;
         }
-        let (ledgers, bytes) = (job.input.len(), job.bytes());
+        let (ledgers, bytes) = (job.rewrite.input.len(), job.bytes());
         let mut output = self.output_for(&job, &index).await?;
         let upto = index.upto;
         let swapped = async {
             let horizon_ms = self.rewrite(&job, index, &mut output).await?;
-            self.swapper().swap(job.chain_elements(), output.ledgers()).await?;
+            self.swapper().swap(&job.rewrite, &output).await?;
             Ok(horizon_ms)
         };
         let swapped: Result<_, RewriteError> = swapped.await;
@@ -96,11 +93,11 @@ impl Compactor<'_> {
 
     /// On full disks, a pass may use their spare headroom if that has room for twice its expected output.
     async fn output_for(&self, job: &Job, index: &KeyIndex) -> Result<Output<'_>, RewriteError> {
-        let output = Output::new(self.owner, self.appender, job.base()..job.end);
+        let output = Output::new(self.owner, self.appender, job.rewrite.offsets.clone());
         if self.appender.is_internal() {
             return Ok(output);
         }
-        let (clean, dirty) = job.input.split_at(job.clean.min(job.input.len()));
+        let (clean, dirty) = job.rewrite.input.split_at(job.clean.min(job.rewrite.input.len()));
         let bytes =
             |ledgers: &[(LedgerRecord, Offset)]| ledgers.iter().filter_map(|(l, _)| l.length).sum::<u64>();
         let records: u64 = dirty.iter().filter_map(|(l, _)| l.records).sum();
@@ -115,7 +112,7 @@ impl Compactor<'_> {
 
     /// Indexes as many whole dirty ledgers as fit, or a part of the first one.
     async fn index_keys(&self, job: &Job, memory: &mut Charge) -> Result<KeyIndex, RewriteError> {
-        let dirty = job.input.get(job.clean..).unwrap_or_default();
+        let dirty = job.rewrite.input.get(job.clean..).unwrap_or_default();
         let expected = dirty.iter().map(|(l, _)| l.records.unwrap_or(0)).sum();
         let mut keys = KeyMap::new(memory.bytes() as u64, expected);
         memory.set(memory.bytes().min(KeyMap::bytes_for(expected)));
@@ -134,7 +131,7 @@ impl Compactor<'_> {
                 tokio::task::yield_now().await;
             }
         }
-        Ok(KeyIndex { keys, ledgers: job.input.len(), upto: job.end })
+        Ok(KeyIndex { keys, ledgers: job.rewrite.input.len(), upto: job.rewrite.offsets.end })
     }
 
     /// Writes the records that stay. Returns the earliest time at which one of their tombstones may be removed, in ms.
@@ -146,13 +143,13 @@ impl Compactor<'_> {
     ) -> Result<Option<i64>, RewriteError> {
         let bounds = self.bounds(job, index.upto);
         let mut filter = Filter::new(index.keys, bounds, STORED_LIMITS);
-        let mut packer = Packer::new(self.packer_config(), job.base());
+        let mut packer = Packer::new(self.packer_config(), job.rewrite.offsets.start).cut_at(job.rewrite.cut);
         let mut packed = Vec::new();
         let (mut done, all) = (0, job.bytes().max(1));
         let mut in_rest = false;
         let mut horizon: Option<i64> = None;
         let mut time_ms = 0;
-        for (ledger, _) in &job.input {
+        for (ledger, _) in &job.rewrite.input {
             let mut input = Input::new(&self.owner.ctx, self.appender, ledger);
             while let Some(read) = input.next().await? {
                 done += read.iter().map(|b| b.bytes() as u64).sum::<u64>();
@@ -191,10 +188,9 @@ impl Compactor<'_> {
             time_ms = time_ms.max(input.time_ms);
         }
         // Take a new snapshot at the end of the input, because the newest stored one may be one interval old.
-        let records: Vec<LedgerRecord> = job.input.iter().map(|(l, _)| l.clone()).collect();
-        let producers = replay::producers_at_end(&*self.owner.ctx.source, &records).await?;
-        let state = producers.map(|p| p.snapshot(job.end)).unwrap_or_default();
-        packer.finish(job.end, time_ms, state, &mut packed);
+        let producers = replay::producers_at_end(&*self.owner.ctx.source, &job.rewrite.ledgers()).await?;
+        let state = producers.map(|p| p.snapshot(job.rewrite.offsets.end)).unwrap_or_default();
+        packer.finish(job.rewrite.offsets.end, time_ms, state, &mut packed);
         self.write(output, &mut packed).await?;
         Ok(horizon)
     }
@@ -252,30 +248,9 @@ impl Compactor<'_> {
     }
 }
 
-/// The manifest that has ledgers both before and from `offset` on.
-pub(super) fn manifest_around(manifests: &[TierSegment], offset: Offset) -> Option<&TierSegment> {
-    manifests.iter().find(|m| m.base_offset < offset && offset < m.end())
-}
-
 impl Job {
-    /// The input as the chain lists it.
-    fn chain_elements(&self) -> Vec<LedgerId> {
-        let element = |(ledger, base): &(LedgerRecord, Offset)| {
-            let lists = |m: &&TierSegment| ledger.is_tier_only() && (m.base_offset..m.end()).contains(base);
-            self.manifests.iter().find(lists).map_or(ledger.id, |m| m.ledger)
-        };
-        let mut elements: Vec<_> = self.input.iter().map(element).collect();
-        elements.dedup();
-        elements
-    }
-
-    /// The first offset that the input covers.
-    fn base(&self) -> Offset {
-        self.input.first().map_or(self.end, |(_, base)| *base)
-    }
-
     fn bytes(&self) -> u64 {
-        self.input.iter().map(|(l, _)| l.length.unwrap_or(0)).sum()
+        self.rewrite.input.iter().map(|(l, _)| l.length.unwrap_or(0)).sum()
     }
 }
 

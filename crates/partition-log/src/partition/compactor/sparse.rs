@@ -1,9 +1,9 @@
-//! Rewrites the ledgers at the front of the chain without the records that nobody needs, so that one message that is stuck in a
-//! queue does not keep everything after it. Offsets stay the same, and readers see a gap.
+//! Rewrites the ledgers at the front of the chain without the records that nobody needs: to erase them, or so that one message
+//! that is stuck in a queue does not keep everything after it. Offsets stay the same, and readers see a gap.
 
 use std::{ops::Range, sync::Arc};
 
-use tidemill_record::{BatchHeader, Compacted};
+use tidemill_record::{BatchError, BatchHeader, Compacted, compact::with_base_offset};
 use tidemill_types::{LedgerRecord, Offset, meta::MAX_BATCH};
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     FetchError, PartitionLog, StoredBatch,
-    compaction::Packer,
+    compaction::{Packer, Rewrite, planner::end_of},
     envelope::Compaction,
     partition::{
         appender::Room,
@@ -28,10 +28,12 @@ const MIN_GAIN: u64 = 2;
 const MAX_BYTES_WHEN_FULL: u64 = 4 << 20;
 
 /// Offsets as sorted ranges that do not overlap.
-struct Needed(Vec<Range<Offset>>);
+#[derive(Clone, Default)]
+pub(in crate::partition) struct Offsets(Vec<Range<Offset>>);
 
-impl Needed {
-    fn new(mut ranges: Vec<Range<Offset>>) -> Self {
+impl Offsets {
+    pub(in crate::partition) fn new(mut ranges: Vec<Range<Offset>>) -> Self {
+        ranges.retain(|range| !range.is_empty());
         ranges.sort_unstable_by_key(|range| range.start);
         ranges.dedup_by(|next, last| {
             let joins = next.start <= last.end;
@@ -43,7 +45,28 @@ impl Needed {
         Self(ranges)
     }
 
-    /// How many of the `span` offsets from `base` on are needed.
+    /// The offsets in `all` that it lacks.
+    pub(in crate::partition) fn complement(&self, all: Range<Offset>) -> Self {
+        let starts = [all.start].into_iter().chain(self.0.iter().map(|range| range.end));
+        let ends = self.0.iter().map(|range| range.start).chain([all.end]);
+        Self::new(starts.zip(ends).map(|(start, end)| start.max(all.start)..end.min(all.end)).collect())
+    }
+
+    /// The span from its first to its last offset that `other` lacks.
+    pub(in crate::partition) fn span_without(&self, other: &Self) -> Option<Range<Offset>> {
+        let mut rest = self.0.iter().flat_map(|range| other.within(range).complement(range.clone()).0);
+        let first = rest.next()?;
+        Some(first.start..rest.last().map_or(first.end, |last| last.end))
+    }
+
+    /// Its offsets in `range`.
+    fn within(&self, range: &Range<Offset>) -> Self {
+        let from = self.0.partition_point(|own| own.end <= range.start);
+        let overlapping = self.0[from..].iter().take_while(|own| own.start < range.end);
+        Self(overlapping.map(|own| own.start.max(range.start)..own.end.min(range.end)).collect())
+    }
+
+    /// How many of the `span` offsets from `base` on it has.
     fn count(&self, base: Offset, span: u64) -> u64 {
         let end = Offset(base.0.saturating_add_unsigned(span));
         let from = self.0.partition_point(|range| range.end <= base);
@@ -112,26 +135,18 @@ impl PartitionLog {
             // No new record will roll the last ledger, and only the ledgers before it can be rewritten.
             self.appender.request_ledger(before.min(self.high_watermark()));
         }
-        Box::pin(self.compactor().retain(&Needed::new(needed), before)).await.map_err(|error| match error {
-            RewriteError::Retry(why) => FetchError::Unavailable(why),
-            RewriteError::Stopped => FetchError::NotOwner,
-        })
+        Ok(Box::pin(self.compactor().retain(&Offsets::new(needed), before)).await?)
     }
 }
 
 impl Compactor<'_> {
-    async fn retain(&self, needed: &Needed, before: Offset) -> Result<bool, RewriteError> {
+    async fn retain(&self, needed: &Offsets, before: Offset) -> Result<bool, RewriteError> {
         if self.appender.config().cleanup.policy.compacts() {
             return Ok(false);
         }
-        let (closed, _) = self.compactable(&self.appender.refresh().await?, false);
-        let before = before.min(self.appender.last_stable_offset());
-        let end_of = |(ledger, base): &(LedgerRecord, Offset)| {
-            Offset(base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)))
-        };
-        let usable = closed
-            .into_iter()
-            .take_while(|ledger| (!ledger.0.is_tier_only() || ledger.0.is_gap()) && end_of(ledger) <= before);
+        let planner = self.swapper().planner(0).await?;
+        let is_local = |ledger: &LedgerRecord| !ledger.is_tier_only() || ledger.is_gap();
+        let usable = planner.replaceable().into_iter().take_while(|l| is_local(&l.0) && end_of(l) <= before);
         let mut input: Vec<_> = usable.take(MAX_BATCH).collect();
         let mut estimates = Vec::with_capacity(input.len());
         for (ledger, base) in &input {
@@ -139,18 +154,10 @@ impl Compactor<'_> {
         }
         let is_full = self.appender.room() != Room::Free;
         input.truncate(if is_full { worthwhile_when_full(&estimates) } else { worthwhile(&estimates) });
-        let Some(end) = input.last().map(end_of) else { return Ok(false) };
+        let Some(rewrite) = planner.front(&input) else { return Ok(false) };
+        let _lock = self.owner.ctx.chain_locks.lock(self.owner.log_id()).await;
         let Ok(_permit) = self.owner.ctx.compactions.acquire().await else { return Ok(false) };
-        let base = input.first().map_or(end, |(_, base)| *base);
-        let mut output = Output::new(self.owner, self.appender, base..end).essential(is_full);
-        let result = match self.copy_needed(&input, end, needed, &mut output).await {
-            Ok(()) => self.swapper().swap(input.iter().map(|(l, _)| l.id).collect(), output.ledgers()).await,
-            Err(e) => Err(e),
-        };
-        if let Err(RewriteError::Retry(_)) = &result {
-            self.swapper().discard(output.ledgers()).await?;
-        }
-        result?;
+        self.keep_only(&rewrite, needed, is_full).await?;
         tracing::info!(partition = %self.owner.id, ledgers = input.len(), "deleted acknowledged records");
         Ok(true)
     }
@@ -170,17 +177,31 @@ impl Compactor<'_> {
         Ok(Estimate { kept, freed: bytes - kept })
     }
 
+    /// Replaces ledgers with ones that have only the `needed` records from the log start on.
+    pub(in crate::partition) async fn keep_only(
+        &self,
+        rewrite: &Rewrite,
+        needed: &Offsets,
+        in_headroom: bool,
+    ) -> Result<(), RewriteError> {
+        let mut output =
+            Output::new(self.owner, self.appender, rewrite.offsets.clone()).essential(in_headroom);
+        let written = Box::pin(self.copy_needed(rewrite, needed, &mut output)).await;
+        self.swapper().finish(rewrite, output, written).await
+    }
+
     async fn copy_needed(
         &self,
-        input: &[(LedgerRecord, Offset)],
-        end: Offset,
-        needed: &Needed,
+        rewrite: &Rewrite,
+        needed: &Offsets,
         output: &mut Output<'_>,
     ) -> Result<(), RewriteError> {
-        let malformed = |e| RewriteError::cannot("decode a stored batch", e);
-        let (base, log_start) = (input.first().map_or(end, |(_, base)| *base), self.chain.log_start());
+        let (input, base, end) = (&rewrite.input, rewrite.offsets.start, rewrite.offsets.end);
+        let log_start = self.chain.log_start();
+        let needed = needed.within(&(log_start..end));
         let horizon_ms = self.horizon_ms(&self.appender.config().cleanup);
-        let (mut packer, mut packed) = (Packer::new(self.packer_config(), base), Vec::new());
+        let (mut packer, mut packed) =
+            (Packer::new(self.packer_config(), base).cut_at(rewrite.cut), Vec::new());
         // No key was compared, so key compaction must not take the output for clean.
         packer.begin_rest(base, &mut packed);
         let mut filter = tidemill_record::Compactor::default();
@@ -188,35 +209,58 @@ impl Compactor<'_> {
             let mut entries = Input::new(&self.owner.ctx, self.appender, ledger);
             while let Some(read) = entries.next().await? {
                 for item in self.settle(read, log_start).await? {
-                    let batch = match item {
-                        Item::Batch(batch) => batch,
-                        Item::Lost(to) => {
-                            packer.lost(to, &mut packed);
-                            continue;
+                    match item {
+                        Item::Lost(to) if to > log_start => packer.lost(to, &mut packed),
+                        Item::Lost(_) => {}
+                        Item::Batch(batch) => {
+                            let left = needed_part(&mut filter, batch, &needed, log_start, horizon_ms);
+                            let left = left.map_err(|e| RewriteError::cannot("decode a stored batch", e))?;
+                            if let Some((batch, header)) = left {
+                                packer.add(&batch, &header, &mut packed);
+                            }
                         }
-                    };
-                    let (at, header) =
-                        (batch.base_offset, BatchHeader::parse(&batch.bytes).map_err(malformed)?);
-                    if needed.count(at, u64::from(header.last_offset_delta.unsigned_abs()) + 1) == 0 {
-                        continue;
-                    }
-                    let left = filter.compact(&batch.bytes, at, horizon_ms, &STORED_LIMITS, |_, record| {
-                        needed.count(Offset(at.0 + i64::from(record.offset_delta)), 1) > 0
-                    });
-                    if let Compacted::Batch { bytes, .. } = left.map_err(malformed)? {
-                        let header = BatchHeader::parse(&bytes).map_err(malformed)?;
-                        packer.add(&StoredBatch { bytes, ..batch }, &header, &mut packed);
                     }
                 }
                 output.write(&mut packed).await?;
             }
         }
-        let ledgers: Vec<LedgerRecord> = input.iter().map(|(l, _)| l.clone()).collect();
-        let producers = replay::producers_at_end(&*self.owner.ctx.source, &ledgers).await?;
+        let producers = replay::producers_at_end(&*self.owner.ctx.source, &rewrite.ledgers()).await?;
         // The output keeps the time of its own last record, so that retention by time still reaches it.
         packer.finish(end, 0, producers.map(|p| p.snapshot(end)).unwrap_or_default(), &mut packed);
         output.write(&mut packed).await.map(drop)
     }
+}
+
+/// What is left of a batch. It never begins before the log start, which shows that its ledger has no deleted record in front.
+fn needed_part(
+    filter: &mut tidemill_record::Compactor,
+    batch: StoredBatch,
+    needed: &Offsets,
+    log_start: Offset,
+    horizon_ms: i64,
+) -> Result<Option<(StoredBatch, BatchHeader)>, BatchError> {
+    let mut at = batch.base_offset;
+    let end = Offset(at.0 + i64::from(BatchHeader::parse(&batch.bytes)?.last_offset_delta) + 1);
+    if needed.count(at, end.0.abs_diff(at.0)) == 0 {
+        return Ok(None);
+    }
+    let mut bytes = with_base_offset(&batch.bytes, at);
+    if at < log_start {
+        let Compacted::Batch { bytes: rest, .. } = filter.trim(&bytes, log_start, &STORED_LIMITS)? else {
+            return Ok(None);
+        };
+        (at, bytes) = (log_start, rest);
+    }
+    let span = end.0.abs_diff(at.0);
+    if needed.count(at, span) < span {
+        let is_needed = |delta: i32| needed.count(Offset(at.0 + i64::from(delta)), 1) > 0;
+        let left =
+            filter.compact(&bytes, at, horizon_ms, &STORED_LIMITS, |_, r| is_needed(r.offset_delta))?;
+        let Compacted::Batch { bytes: rest, .. } = left else { return Ok(None) };
+        bytes = rest;
+    }
+    let header = BatchHeader::parse(&bytes)?;
+    Ok(Some((StoredBatch { base_offset: at, bytes, ..batch }, header)))
 }
 
 #[cfg(test)]
@@ -226,11 +270,21 @@ mod tests {
     #[test]
     fn overlapping_ranges_count_once() {
         let needed =
-            Needed::new([(8, 9), (2, 5), (3, 4), (4, 6)].map(|(a, b)| Offset(a)..Offset(b)).to_vec());
+            Offsets::new([(8, 9), (2, 5), (3, 4), (4, 6)].map(|(a, b)| Offset(a)..Offset(b)).to_vec());
         assert_eq!(
             [(0, 2), (0, 100), (5, 4), (6, 2)].map(|(base, span)| needed.count(Offset(base), span)),
             [0, 5, 2, 0]
         );
+    }
+
+    #[test]
+    fn the_unneeded_offsets_that_are_not_erased_yet() {
+        let of =
+            |ranges: &[(i64, i64)]| Offsets::new(ranges.iter().map(|&(a, b)| Offset(a)..Offset(b)).collect());
+        let unneeded = of(&[(0, 3), (5, 6), (9, 20)]).complement(Offset(2)..Offset(12));
+        assert_eq!(unneeded.0, of(&[(3, 5), (6, 9)]).0);
+        assert_eq!(unneeded.span_without(&of(&[(0, 4), (8, 9)])), Some(Offset(4)..Offset(8)));
+        assert_eq!(unneeded.span_without(&of(&[(3, 9)])), None);
     }
 
     #[test]

@@ -11,13 +11,13 @@ use tidemill_types::{EntryId, LedgerRecord, Offset};
 
 use super::Merger;
 use crate::{
-    compaction::Packed,
+    compaction::{Packed, Placed, Rewrite, planner::end_of},
     envelope::{Compaction, Envelope, Kind, LedgerEnd},
     index::{IndexBuilder, Position},
     partition::{
         entries::{envelope_of, fetch_error},
         replay,
-        swap::{Output, RewriteError, Swapper, check_serving},
+        swap::{Output, RewriteError, check_serving},
     },
 };
 
@@ -85,16 +85,12 @@ impl Merged {
     }
 }
 
-fn end_of(&(ledger, base): &(&LedgerRecord, Offset)) -> Offset {
-    Offset(base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)))
-}
-
 /// B3: the header that tells where the ledger before the run ends is removed with the run, so the new one repeats it. An object
 /// has its own end.
-fn predecessor(before: &[(&LedgerRecord, Offset)]) -> Option<LedgerEnd> {
+fn predecessor(before: &[Placed]) -> Option<LedgerEnd> {
     let has_entry = |ledger: &LedgerRecord| ledger.last_entry.is_some_and(|last| last >= EntryId::FIRST);
     let element = before.iter().rev().find(|(ledger, _)| has_entry(ledger) && !ledger.is_gap())?;
-    let ledger = element.0;
+    let ledger = &element.0;
     let (last_entry, length) = (ledger.last_entry?, ledger.length?);
     (!ledger.is_manifest()).then(|| LedgerEnd {
         ledger: ledger.id,
@@ -106,44 +102,27 @@ fn predecessor(before: &[(&LedgerRecord, Offset)]) -> Option<LedgerEnd> {
 
 impl Merger<'_> {
     /// Replaces `run`, which follows the ledgers `before` in the chain.
-    pub(super) async fn merge(
-        &self,
-        before: &[(&LedgerRecord, Offset)],
-        run: &[(&LedgerRecord, Offset)],
-    ) -> Result<(), RewriteError> {
-        let (Some(&(_, base)), Some(end)) = (run.first(), run.last().map(end_of)) else { return Ok(()) };
-        let old: Vec<_> = run.iter().map(|(ledger, _)| ledger.id).collect();
-        // Retention or compaction may have come first.
-        if !self.chain.with(|chain| chain.iter().any(|element| element.ledger == old[0])) {
+    pub(super) async fn merge(&self, before: &[Placed], run: &[Placed]) -> Result<(), RewriteError> {
+        // Retention, compaction or an upload may have come first.
+        let planner = self.planner().await?;
+        let is_linked =
+            |(ledger, _): &Placed| planner.view.partition.chain.iter().any(|e| e.ledger == ledger.id);
+        if !run.first().is_some_and(is_linked) {
             return Ok(());
         }
-        let swapper = Swapper::new(self.owner, self.chain, self.appender);
-        let mut output = Output::new(self.owner, self.appender, base..end).after(predecessor(before));
-        let result = match self.copy(run, base, end, &mut output).await {
-            Ok(()) => swapper.merge(old, output.ledgers()).await,
-            Err(error) => Err(error),
-        };
-        if let Err(RewriteError::Retry(_)) = &result {
-            swapper.discard(output.ledgers()).await?;
-        }
-        result?;
-        tracing::debug!(partition = %self.owner.id, ledgers = run.len(), "merged small ledgers");
+        let Some(rewrite) = planner.merge(run) else { return Ok(()) };
+        let mut output =
+            Output::new(self.owner, self.appender, rewrite.offsets.clone()).after(predecessor(before));
+        let written = self.copy(&rewrite, &mut output).await;
+        self.swapper().finish(&rewrite, output, written).await?;
+        tracing::debug!(target: "tidemill_rare", partition = %self.owner.id, ledgers = run.len(), "merged small ledgers");
         Ok(())
     }
 
-    async fn copy(
-        &self,
-        run: &[(&LedgerRecord, Offset)],
-        base: Offset,
-        end: Offset,
-        output: &mut Output<'_>,
-    ) -> Result<(), RewriteError> {
+    async fn copy(&self, rewrite: &Rewrite, output: &mut Output<'_>) -> Result<(), RewriteError> {
         let (source, mut merged) = (&*self.owner.ctx.source, Merged::default());
-        let input: Vec<LedgerRecord> = run
-            .iter()
-            .filter(|(ledger, _)| ledger.records > Some(0))
-            .map(|&(ledger, _)| ledger.clone())
-            .collect();
+        let (base, end, mut input) = (rewrite.offsets.start, rewrite.offsets.end, rewrite.ledgers());
+        input.retain(|ledger| ledger.records > Some(0));
         for ledger in &input {
             let (handle, mut next) = (source.open(ledger.clone()), EntryId::FIRST);
             while next <= handle.last_entry() {

@@ -6,25 +6,24 @@ mod copy;
 
 use std::time::Duration;
 
-use tidemill_types::{
-    EntryId, LedgerRecord, Offset, TopicConfig,
-    meta::{Answer, MERGE_LEVEL, Query},
-};
+use tidemill_types::{EntryId, LedgerRecord, Offset, TopicConfig, meta::MERGE_LEVEL};
 
 use super::{
-    appender::{Appender, Room},
-    chain::{Chain, closed_ledgers, newest_with_records},
+    appender::Appender,
+    chain::Chain,
     entries::read_envelope,
     owner::Owner,
-    swap::RewriteError,
+    swap::{RewriteError, Swapper},
 };
 use crate::{
     FetchError,
-    compaction::merge::{Candidate, Limits, runs},
+    compaction::{
+        Planner,
+        merge::{Candidate, Limits, runs},
+    },
     envelope::Compaction,
     roll_bytes,
     schedule::Deadline,
-    tier,
 };
 
 /// A shorter chain is left alone. Rolling by size and age gives about half as many ledgers.
@@ -62,8 +61,7 @@ impl<'a> Merger<'a> {
         if len < MIN_CHAIN {
             return false;
         }
-        let config = self.appender.config();
-        if config.is_held() || (len < LONG_CHAIN && self.is_offloaded(&config)) {
+        if self.appender.config().is_held() || (len < LONG_CHAIN && self.swapper().is_offloaded()) {
             return false;
         }
         let mut all = self.owner.ctx.merges.lock();
@@ -81,8 +79,8 @@ impl<'a> Merger<'a> {
         now >= not_before
     }
 
-    fn is_offloaded(&self, config: &TopicConfig) -> bool {
-        self.owner.ctx.tier.writable().is_some() && tier::is_enabled(config) && !self.appender.is_internal()
+    fn swapper(&self) -> Swapper<'a> {
+        Swapper::new(self.owner, self.chain, self.appender)
     }
 
     pub(super) async fn run(&self) {
@@ -107,33 +105,33 @@ impl<'a> Merger<'a> {
     /// Returns false if it has to wait. A run that fails does not keep the others from being merged.
     async fn run_once(&self) -> Result<bool, RewriteError> {
         let ctx = &self.owner.ctx;
-        let Ok(permit) = ctx.compactions.acquire().await else { return Ok(false) };
-        if !self.may_write() || !self.is_supported().await? {
+        let Ok(permit) = ctx.copies.acquire().await else { return Ok(false) };
+        if !self.may_write() {
             return Ok(false);
         }
-        let (view, mut failure) = (self.appender.refresh().await?, None);
-        let closed: Vec<_> = closed_ledgers(&view).take(newest_with_records(&view).unwrap_or(0)).collect();
-        let (config, stable) = (self.appender.config(), self.appender.last_stable_offset());
-        let limits = self.limits(&config, view.ledgers.len());
+        let planner = self.planner().await?;
+        if planner.level < MERGE_LEVEL || planner.bucket.is_owed {
+            return Ok(false);
+        }
+        let (closed, mut failure) = (planner.replaceable(), None);
+        let limits = self.limits(&self.appender.config(), planner.view.ledgers.len());
         let mut sized = Vec::with_capacity(closed.len());
-        for &(ledger, base) in &closed {
-            let (records, bytes) = (ledger.records.unwrap_or(0), ledger.length.unwrap_or(0));
-            let is_usable = !ledger.is_tier_only()
-                && base >= view.partition.log_start
-                && base.0.saturating_add_unsigned(records) <= stable.0;
-            sized.push(is_usable.then_some(Candidate { records, bytes, times_ms: None }));
+        for placed in &closed {
+            let (records, bytes) = (placed.0.records.unwrap_or(0), placed.0.length.unwrap_or(0));
+            sized.push(planner.may_merge(placed).then_some(Candidate { records, bytes, times_ms: None }));
         }
         // Only the ledgers whose sizes allow a merge are read.
         let mut inspected = vec![None; closed.len()];
         for i in runs(&sized, limits).into_iter().flatten() {
-            match self.inspect(closed[i].0, closed[i].1).await {
+            match self.inspect(&closed[i].0, closed[i].1).await {
                 Ok(candidate) => inspected[i] = candidate,
                 Err(error) => failure = Some(RewriteError::from(error)),
             }
         }
         drop(permit);
         for run in runs(&inspected, limits) {
-            let Ok(_permit) = ctx.compactions.acquire().await else { return Ok(false) };
+            let Ok(_permit) = ctx.copies.acquire().await else { return Ok(false) };
+            let _lock = ctx.chain_locks.lock(self.owner.log_id()).await;
             if !self.may_write() {
                 return Ok(false);
             }
@@ -146,23 +144,16 @@ impl<'a> Merger<'a> {
         failure.map_or(Ok(true), Err)
     }
 
-    /// A merge frees next to nothing, so it never uses the headroom of full disks. Unless the chain is long, it also waits for
-    /// missing bookies, because its output would have fewer replicas than the ledgers that it removes.
-    fn may_write(&self) -> bool {
-        let config = self.appender.config();
-        let has_bookies =
-            self.owner.available_replicas(config.replication) >= usize::from(config.replication.copies);
-        self.appender.room() == Room::Free
-            && !self.owner.ctx.tier.holds_compaction_of(&config)
-            && (has_bookies || self.chain.with(<[_]>::len) >= LONG_CHAIN)
+    /// The newest ledger with records stays, because the next idle time would add another to its run.
+    async fn planner(&self) -> Result<Planner, RewriteError> {
+        Ok(Planner { has_newer_snapshot: false, ..self.swapper().planner(0).await? })
     }
 
-    async fn is_supported(&self) -> Result<bool, RewriteError> {
-        match self.owner.ctx.meta.query(Query::Cluster).await {
-            Ok(Answer::Cluster(cluster)) => Ok(cluster.feature_level >= MERGE_LEVEL),
-            Ok(_) => Err(RewriteError::cannot("read the feature level", "unexpected response")),
-            Err(error) => Err(RewriteError::cannot("read the feature level", error)),
-        }
+    /// Unless the chain is long, a merge waits for missing bookies, because its output would have fewer replicas than the ledgers
+    /// that it removes.
+    fn may_write(&self) -> bool {
+        let swapper = self.swapper();
+        swapper.may_copy() && (swapper.has_bookies() || self.chain.with(<[_]>::len) >= LONG_CHAIN)
     }
 
     /// Retention removes whole ledgers, so a merged one must not be larger or older than a rolled one.

@@ -264,7 +264,9 @@ impl<'a> Offloader<'a> {
                 tier: &record,
                 // C4. A manifest that is postponed here is written when the chain next changes.
                 policy: Policy {
-                    collapse_after: seen.policy.collapse_after.filter(|_| !tier.holds_history()),
+                    collapse_after: seen.policy.collapse_after.filter(|_| {
+                        !tier.holds_history() && !self.owner.ctx.chain_locks.is_locked(self.owner.log_id())
+                    }),
                     ..seen.policy
                 },
                 open_bytes,

@@ -8,10 +8,10 @@ use tidemill_types::{EntryId, LedgerRecord, Offset, meta::PartitionView};
 
 use super::Retention;
 use crate::{
-    compaction::{Packer, PackerConfig},
+    compaction::{Packer, PackerConfig, planner::end_of},
     envelope::{Compaction, Kind},
     partition::{
-        chain::{closed_ledgers, newest_with_records},
+        chain::closed_ledgers,
         entries::read_envelope,
         swap::{Output, RewriteError, Swapper},
     },
@@ -30,12 +30,11 @@ impl Retention<'_> {
     /// Returns true if nothing is left to free at this log start, and false if a new ledger has to be opened first.
     pub(super) async fn reclaim(&self, view: &PartitionView) -> Result<bool, RewriteError> {
         let log_start = view.partition.log_start;
-        let end_of =
-            |l: &LedgerRecord, base: Offset| Offset(base.0.saturating_add_unsigned(l.records.unwrap_or(0)));
-        let dead: Vec<_> = closed_ledgers(view)
-            .take_while(|&(l, base)| base < log_start && end_of(l, base) <= log_start)
-            .collect();
-        let (Some(&(first, base)), Some(&(last, last_base))) = (dead.first(), dead.last()) else {
+        let is_dead = |l: &LedgerRecord, base: Offset| {
+            base < log_start && base.0.saturating_add_unsigned(l.records.unwrap_or(0)) <= log_start.0
+        };
+        let dead: Vec<_> = closed_ledgers(view).take_while(|&(l, base)| is_dead(l, base)).collect();
+        let Some(&(first, _)) = dead.first() else {
             // The dead ledger is still open.
             self.appender.request_ledger(log_start);
             return Ok(false);
@@ -47,26 +46,21 @@ impl Retention<'_> {
         if !swapper.is_supported().await? {
             return Ok(true);
         }
-        let has_newer_snapshot = newest_with_records(view).is_some_and(|i| i >= dead.len())
-            || self.appender.open_ledger().is_some_and(|open| open.has_snapshot && open.base >= log_start);
-        if !has_newer_snapshot {
+        let planner = swapper.planner(0).await?;
+        let mut input = planner.replaceable();
+        input.retain(|ledger| ledger.1 < log_start && end_of(ledger) <= log_start);
+        if input.len() < dead.len() {
+            // No newer ledger has the producer state.
             self.appender.request_ledger(log_start);
             return Ok(false);
         }
+        let Some(rewrite) = planner.front(&input) else { return Ok(false) };
         let mut packed = Vec::new();
         let config = PackerConfig { entry_bytes: usize::MAX, ledger_bytes: u64::MAX, ledger_ms: i64::MAX };
-        Packer::new(config, base).finish(end_of(last, last_base), 0, Vec::new(), &mut packed);
-        let mut output =
-            Output::new(self.owner, self.appender, base..end_of(last, last_base)).essential(true);
-        let old = dead.iter().map(|(l, _)| l.id).collect();
-        let result = match output.write(&mut packed).await {
-            Ok(_) => swapper.swap(old, output.ledgers()).await,
-            Err(e) => Err(e),
-        };
-        if let Err(RewriteError::Retry(_)) = &result {
-            swapper.discard(output.ledgers()).await?;
-        }
-        result?;
+        Packer::new(config, rewrite.offsets.start).finish(rewrite.offsets.end, 0, Vec::new(), &mut packed);
+        let mut output = Output::new(self.owner, self.appender, rewrite.offsets.clone()).essential(true);
+        let written = output.write(&mut packed).await.map(drop);
+        swapper.finish(&rewrite, output, written).await?;
         tracing::info!(partition = %self.owner.id, ledgers = dead.len(), "freed ledgers before the log start");
         Ok(true)
     }

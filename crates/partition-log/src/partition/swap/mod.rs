@@ -1,21 +1,29 @@
-//! Replaces ledgers of the chain with newly written ones. Used by compaction, retention and the merger.
+//! Replaces ledgers of the chain with newly written ones. Every rewrite is planned and ended here.
 
+mod locks;
 mod output;
 
 use std::fmt::Display;
 
 use tidemill_types::{
     LedgerId,
-    meta::{Command, Compaction, CompactionStep, Rejection, Reply},
+    meta::{Command, Compaction, CompactionStep, REWRITE_LEVEL, Rejection, Reply},
+    tier::TierRecord,
 };
+use uuid::Uuid;
 
+pub(crate) use self::locks::ChainLocks;
 pub(super) use self::output::Output;
 use super::{
-    appender::{Appender, Proposal, Proposed},
+    appender::{Appender, Proposal, Proposed, Room},
     chain::Chain,
     owner::{Owner, Stop},
 };
-use crate::{FetchError, LogState};
+use crate::{
+    FetchError, LogState,
+    compaction::{InBucket, Planner, Rewrite},
+    tier::{self, TierError},
+};
 
 /// Why background work on the chain did not finish.
 #[derive(Debug)]
@@ -51,6 +59,21 @@ impl From<FetchError> for RewriteError {
     }
 }
 
+impl From<RewriteError> for FetchError {
+    fn from(error: RewriteError) -> Self {
+        match error {
+            RewriteError::Retry(why) => Self::Unavailable(why),
+            RewriteError::Stopped => Self::NotOwner,
+        }
+    }
+}
+
+impl From<TierError> for RewriteError {
+    fn from(error: TierError) -> Self {
+        Self::Retry(error.to_string())
+    }
+}
+
 /// Fails once the partition is being released, because a release does not wait for background work.
 pub(super) fn check_serving(appender: &Appender) -> Result<(), RewriteError> {
     if appender.phase() == LogState::Serving { Ok(()) } else { Err(RewriteError::Stopped) }
@@ -71,18 +94,65 @@ impl<'a> Swapper<'a> {
         Command::Compact(Compaction { partition: self.owner.id, epoch: self.owner.epoch, step })
     }
 
+    /// Whether the partition's new ledgers are uploaded.
+    pub(super) fn is_offloaded(&self) -> bool {
+        self.owner.ctx.tier.writable().is_some()
+            && tier::is_enabled(&self.appender.config())
+            && !self.appender.is_internal()
+    }
+
+    /// Whether a rewrite that frees little may begin. It uses no headroom of full disks, and does not disturb a recovery point.
+    pub(super) fn may_copy(&self) -> bool {
+        self.appender.room() == Room::Free
+            && !self.owner.ctx.tier.holds_compaction_of(&self.appender.config())
+    }
+
+    /// Whether an output would get all its replicas.
+    pub(super) fn has_bookies(&self) -> bool {
+        let wanted = self.appender.config().replication;
+        self.owner.available_replicas(wanted) >= usize::from(wanted.copies)
+    }
+
+    /// Reads the chain and what the bucket has of it, and unfolds up to so many `manifests`.
+    pub(super) async fn planner(&self, manifests: usize) -> Result<Planner, RewriteError> {
+        let (tier, id) = (&self.owner.ctx.tier, self.owner.id);
+        let view = self.appender.refresh().await?;
+        let objects =
+            if self.appender.is_internal() { TierRecord::empty(id) } else { tier.record(id).await? };
+        let bucket = InBucket::of(&view, &objects);
+        let unfolded = tier.unfold(&view, manifests).await?;
+        Ok(Planner {
+            view: unfolded.view,
+            manifests: unfolded.manifests,
+            bucket,
+            is_offloaded: self.is_offloaded(),
+            level: tier.level(REWRITE_LEVEL).await.map_err(TierError::from)?,
+            has_newer_snapshot: self.appender.open_ledger().is_some_and(|open| open.has_snapshot),
+            stable: self.appender.last_stable_offset(),
+        })
+    }
+
+    /// Swaps the output in if it was `written`, and discards it after any failure.
+    pub(super) async fn finish(
+        &self,
+        rewrite: &Rewrite,
+        output: Output<'_>,
+        written: Result<(), RewriteError>,
+    ) -> Result<(), RewriteError> {
+        let result = match written {
+            Ok(()) => self.swap(rewrite, &output).await,
+            Err(error) => Err(error),
+        };
+        if let Err(RewriteError::Retry(_)) = &result {
+            self.discard(output.ledgers()).await?;
+        }
+        result
+    }
+
     /// Sends the swap until its outcome is known, from the response or from the chain (1.8). After [`RewriteError::Retry`] it was not
     /// applied, and the caller discards the new ledgers.
-    pub(super) async fn swap(&self, old: Vec<LedgerId>, new: Vec<LedgerId>) -> Result<(), RewriteError> {
-        self.replace(CompactionStep::Swap { old, new: new.clone() }, &new).await
-    }
-
-    /// As [`Self::swap`], for ledgers anywhere in the chain whose records stay the same.
-    pub(super) async fn merge(&self, old: Vec<LedgerId>, new: Vec<LedgerId>) -> Result<(), RewriteError> {
-        self.replace(CompactionStep::Merge { old, new: new.clone() }, &new).await
-    }
-
-    async fn replace(&self, step: CompactionStep, new: &[LedgerId]) -> Result<(), RewriteError> {
+    pub(super) async fn swap(&self, rewrite: &Rewrite, output: &Output<'_>) -> Result<(), RewriteError> {
+        let (step, new) = (rewrite.step(output.closed(), Uuid::new_v4), output.ledgers());
         check_serving(self.appender)?;
         let command = self.command(step);
         let mut proposal = Proposal::new(self.appender);

@@ -29,6 +29,7 @@ pub(in crate::partition) struct Output<'a> {
     base: Offset,
     previous: Option<LedgerEnd>,
     created: Vec<LedgerId>,
+    closed: Vec<(LedgerId, Offset)>,
     writer: Option<LedgerWriter>,
     waiting: VecDeque<(AppendHandle, usize)>,
     in_flight: usize,
@@ -50,6 +51,7 @@ impl<'a> Output<'a> {
             offsets,
             previous: None,
             created: Vec::new(),
+            closed: Vec::new(),
             writer: None,
             waiting: VecDeque::new(),
             in_flight: 0,
@@ -162,7 +164,13 @@ impl<'a> Output<'a> {
         self.writer = None;
         self.base = next_offset;
         self.previous = Some(end);
+        self.closed.push((end.ledger, next_offset));
         Ok(())
+    }
+
+    /// The closed ledgers, each with the offset after it.
+    pub(super) fn closed(&self) -> &[(LedgerId, Offset)] {
+        &self.closed
     }
 
     /// All ledgers created so far, in order.

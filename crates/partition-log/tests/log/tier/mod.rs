@@ -2,6 +2,7 @@
 //! it. Test names give the bug of another system that they rule out.
 
 mod deleting;
+mod erasing;
 mod failures;
 mod faults;
 mod mirror;
