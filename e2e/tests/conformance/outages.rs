@@ -69,7 +69,7 @@ fn a_record_that_ends_the_process_is_set_aside_at_the_sixth_start() -> Result<()
         let (topic, dead) = (session.topic("uploads", "--partitions 1")?, session.topic("dead", "")?);
         session.produce(&topic, 0..RECORDS)?;
         // The first list crashes as a whole, so its offset accuses a neighbour. A list of one isolated record must not wait.
-        let arguments = json!({
+        let mut arguments = json!({
             "batch_size": 8, "batch_wait_ms": 60_000, "dead_letter_topic": dead, "crash_value": CRASHING.to_string(),
         });
         let mut numbers = Vec::new();
@@ -78,6 +78,7 @@ fn a_record_that_ends_the_process_is_set_aside_at_the_sixth_start() -> Result<()
             crashing.exits_with(42)?;
             numbers.extend(handled(&crashing)?);
         }
+        arguments["batch_wait_ms"] = json!(10);
         let mut sixth = session.consume(&topic, arguments)?;
         until("the last record", || Ok(handled(sixth.poll()?)?.contains(&(RECORDS - 1))))?;
         sixth.terminate()?;
