@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::Assignments;
 use crate::messages::consume::stream::{
-    outage::{Failing, Outage},
+    outage::{Evidence, Outage},
     resumption::Resumed,
     slot::{Hold, Phase, Slot},
 };
@@ -15,7 +15,7 @@ impl Assignments {
     /// Makes the stream resumable. The coordinator's first assignment then ends those of `resumed` whose grants the member has lost,
     /// and nothing may be fetched or committed before it.
     pub(in crate::messages::consume::stream) fn resume(&mut self, resumed: Resumed, now: Instant) {
-        self.outage = Some(Outage::new(resumed.failing));
+        self.outage = Some(Outage::new(resumed.evidence));
         for ((partition, epoch), given) in resumed.assignments {
             let mut slot = Slot::new(given.id, epoch, given.processed, None);
             slot.phase = if given.revoked { Phase::Revoked(None) } else { Phase::Active };
@@ -30,8 +30,8 @@ impl Assignments {
     }
 
     /// `None` unless the stream is resumable.
-    pub(in crate::messages::consume::stream) fn failing(&self) -> Option<Failing> {
-        self.outage.as_ref().map(Outage::failing)
+    pub(in crate::messages::consume::stream) fn evidence(&self) -> Option<Evidence> {
+        self.outage.as_ref().map(Outage::evidence)
     }
 
     /// Whether a handler may be running, or may have finished work that the client has not reported.

@@ -12,9 +12,9 @@ use crate::{
 
 impl Assignments {
     /// A call has succeeded. Call it before the updates of the same request, which do not say in which order things happened.
-    pub(in crate::messages::consume::stream) fn succeeded(&mut self) {
+    pub(in crate::messages::consume::stream) fn succeeded(&mut self, now: Instant) {
         if let Some(outage) = &mut self.outage {
-            outage.succeeded();
+            outage.succeeded(now);
         }
     }
 
@@ -63,7 +63,8 @@ impl Assignments {
             self.failures.get_or_insert_default().merge(failures);
         }
         if let Some((outage, record)) = self.outage.as_mut().zip(update.failed) {
-            let give_up = outage.failed(partition, &mut slot.attempts, record, now);
+            let give_up =
+                outage.failed((partition, self.partitions.len() > 1), &mut slot.attempts, record, now);
             if record.exhausted {
                 let verdict = RecordVerdict { assignment: slot.id, offset: record.offset, give_up };
                 self.notices.verdicts.insert(slot.id, verdict);

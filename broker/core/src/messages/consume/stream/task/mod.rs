@@ -29,7 +29,7 @@ use super::{
     Connection, DeadLetterWriter, Demand, End, Terms,
     assignments::{Assignments, Uncommitted},
     options::StreamOptions,
-    outage::Failing,
+    outage::Evidence,
     schedule::{FetchLane, FetchSchedule},
 };
 use crate::{
@@ -89,8 +89,8 @@ pub(super) struct StreamTask {
     /// The memory of the latest response.
     sent: Vec<Arc<Charge>>,
     sent_at: Instant,
-    /// The key and the failures in the client's resume token.
-    sent_token: Option<(u64, Failing)>,
+    /// The key and the evidence in the client's resume token.
+    sent_token: Option<(u64, Evidence)>,
 
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     schedule: FetchSchedule,
@@ -252,7 +252,7 @@ impl StreamTask {
         RequestError::check_count("updates", request.updates.len(), 0, MAX_PARTITIONS)?;
         let (now, now_ms) = (Instant::now(), self.messages.node.now_ms());
         if request.updates.iter().any(|update| update.succeeded) {
-            self.assignments.succeeded();
+            self.assignments.succeeded(now);
         }
         for (i, update) in request.updates.iter().enumerate() {
             self.assignments.update(i, update, now, now_ms)?;

@@ -18,8 +18,6 @@ use crate::{
 
 /// How long a member whose connection has closed waits for its client. A proxy's cut looks like a crash.
 const DISCONNECT_HOLD: Duration = Duration::from_secs(1);
-/// The same after its user has lost any access. It either returns at once with what it still has, or cannot return.
-const REVOKED_HOLD: Duration = Duration::from_secs(6);
 /// A confirmation that could not be sent within this time is dropped. The client relies on one for 5 seconds, and the session lasts 6.
 const CONFIRMATION_AGE: Duration = Duration::from_millis(500);
 /// A client that takes no response for this long is slow, but connected.
@@ -35,14 +33,14 @@ impl StreamTask {
 
     /// The token, if it differs from the one that the client has.
     pub(super) fn take_token(&mut self) -> Result<Bytes, RequestError> {
-        let Some((failing, a)) = self.assignments.failing().zip(self.membership.assignment.as_ref()) else {
+        let Some((evidence, a)) = self.assignments.evidence().zip(self.membership.assignment.as_ref()) else {
             return Ok(Bytes::new());
         };
         let key = self.membership.resume_key;
-        if self.sent_token.replace((key, failing)) == Some((key, failing)) {
+        if self.sent_token.replace((key, evidence)) == Some((key, evidence)) {
             return Ok(Bytes::new());
         }
-        encode(&ResumeToken { member: a.member.to_string(), key, failing })
+        encode(&ResumeToken { member: a.member.to_string(), key, evidence })
     }
 
     pub(super) fn take_confirmation(&mut self) -> bool {
@@ -75,7 +73,6 @@ impl StreamTask {
             _ if !self.options.is_resumable => return None,
             End::Closed => return None,
             End::Failed(error) if !error.code().retryable() => return None,
-            End::Failed(_) if self.ctx.principal.is_revoked() => (REVOKED_HOLD, Vec::new()),
             End::Failed(_) => (self.options.consume.revoke_timeout.max(DISCONNECT_HOLD), Vec::new()),
             End::Disconnected if self.options.dead_letter_topic.is_none() => (DISCONNECT_HOLD, Vec::new()),
             End::Disconnected => (DISCONNECT_HOLD, self.assignments.crashes()),
