@@ -59,10 +59,11 @@ pub struct BookieConfig {
     /// Space reserved on each disk for fencing, deletion and ledger recovery when it is full, in bytes. At most
     /// one segment is reserved. Default: 32 MiB.
     pub disk_reserve_bytes: u64,
-    /// A sealed segment with less live data than this is rewritten to free space, in percent. Default: 50.
+    /// A sealed segment with less live data than this is rewritten to free space, in percent. The share rises as a disk
+    /// fills beyond 75%. Default: 50.
     pub rewrite_live_percent: u8,
     /// Rate limit for rewriting segments, in bytes per second. Sorting the smallest batches exceeds it to keep up with
-    /// writes. Default: 32 MiB.
+    /// writes. Default: 32 MiB, and eight times as much while the bookie is read-only.
     pub rewrite_bytes_per_second: u64,
     /// Whether segments with small batches are sorted by ledger. Rewrites that free space run in any case. Default: true.
     pub sort_segments: bool,
@@ -110,7 +111,7 @@ impl Default for BookieConfig {
             disk_recovery_stop_percent: defaults::DISK_RECOVERY_STOP_PERCENT,
             disk_reserve_bytes: defaults::DISK_RESERVE_BYTES,
             rewrite_live_percent: defaults::REWRITE_LIVE_PERCENT,
-            rewrite_bytes_per_second: 32 << 20,
+            rewrite_bytes_per_second: defaults::REWRITE_BYTES_PER_SECOND,
             sort_segments: true,
             pack_entries: true,
             reuse_segments: true,

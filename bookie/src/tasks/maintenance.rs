@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_runtime::work;
-use tidemill_storage::Engine;
+use tidemill_runtime::{defaults, work};
+use tidemill_storage::{Engine, SpaceState};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +17,8 @@ use crate::{
 const EVERY: Duration = Duration::from_secs(10);
 /// The same on a full disk, where essential adds soon need the space of the segments that they have filled.
 const EVERY_WHEN_FULL: Duration = Duration::from_secs(1);
+/// The default rate limit protects producers. While a full disk stops them, it is this many times higher.
+const SPEEDUP_WHEN_FULL: u64 = 8;
 /// The throttle sleeps in pieces of this length, so that a stop is seen.
 const NAP: Duration = Duration::from_millis(50);
 /// The pause after a sort, before the next.
@@ -74,11 +76,17 @@ fn throttle(bytes: u64, rate: u64, stop: &CancellationToken) {
     }
 }
 
+/// A rate that the user has chosen always holds.
+fn cleaning_rate(engine: &Engine, rate: u64) -> u64 {
+    let is_full = || engine.info().lanes.iter().any(|lane| lane.space != SpaceState::ReadWrite);
+    if rate == defaults::REWRITE_BYTES_PER_SECOND && is_full() { rate * SPEEDUP_WHEN_FULL } else { rate }
+}
+
 /// Rounds until there is nothing left to do. A failed sync has stopped the engine and told the supervisor already.
 fn free_space(engine: &Engine, rate: u64, stop: &CancellationToken) -> usize {
     let mut done = 0;
     while !stop.is_cancelled() {
-        match engine.maintain(&|bytes| throttle(bytes, rate, stop)) {
+        match engine.maintain(&|bytes| throttle(bytes, cleaning_rate(engine, rate), stop)) {
             Ok(true) => done += 1,
             Ok(false) | Err(_) => break,
         }

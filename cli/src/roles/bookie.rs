@@ -49,11 +49,11 @@ impl Role for Bookie {
         ("scrub-bytes-per-second", "Maximum read rate of a scrub, per second"),
         (
             "rewrite-live-percent",
-            "A sealed segment with less live data is rewritten; 0 also turns off sorting",
+            "A sealed segment with less live data is rewritten, and others too as the disk fills; 0 turns off all rewriting and sorting",
         ),
         (
             "rewrite-bytes-per-second",
-            "Maximum rate of segment rewrites, per second; sorting the smallest batches may exceed it",
+            "Maximum rate of segment rewrites, per second; sorting the smallest batches may exceed it, and a full disk raises the default eightfold",
         ),
         (
             "sort-segments",

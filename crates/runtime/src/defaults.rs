@@ -85,6 +85,10 @@ pub const DISK_READ_WRITE_PERCENT: u8 = 90;
 pub const DISK_RECOVERY_STOP_PERCENT: u8 = 98;
 /// Rewrite a segment below this share of live bytes, per cent.
 pub const REWRITE_LIVE_PERCENT: u8 = 50;
+/// The rate limit for rewriting segments, which leaves most of a disk to producers.
+pub const REWRITE_BYTES_PER_SECOND: u64 = 32 << 20;
+/// Drains and moves fill a disk up to this percentage, so that producers still have room.
+pub const DISK_COPY_PERCENT: u8 = 90;
 /// Cache of sealed index blocks, bytes.
 pub const SEALED_INDEX_CACHE: usize = 64 << 20;
 /// Garbage collection pass.

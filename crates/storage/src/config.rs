@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{error::Poison, format::BLOCK};
 
 /// The headroom in small segments. Two cannot be freed at any time; the others last until deleted ledgers are collected.
-const HEADROOM_SEGMENTS: u64 = 8;
+pub(crate) const HEADROOM_SEGMENTS: u64 = 8;
 
 /// Who runs the lanes.
 #[derive(Clone)]
@@ -54,7 +54,8 @@ impl Default for SpaceLimits {
 pub struct EngineConfig {
     /// One folder per lane, absolute.
     pub lanes: Vec<PathBuf>,
-    /// Preallocated size of a segment, bytes; large ones are made somewhat shorter, each by another amount.
+    /// Preallocated size of a segment, bytes; large ones are made somewhat shorter, each by another amount. A small disk gets
+    /// smaller ones, so that it can still copy one when it is full.
     pub segment_bytes: u64,
     /// With a size, a lane starts with segments of that size and a smaller reserve, and both grow with its use.
     pub first_segment_bytes: Option<u64>,
@@ -80,7 +81,8 @@ pub struct EngineConfig {
     pub headroom_bytes: u64,
     /// When the disk counts as full.
     pub space: SpaceLimits,
-    /// A segment below this live share is rewritten, 0.0 to 1.0. With 0.0, none is sorted either.
+    /// A segment below this live share is rewritten, 0.0 to 1.0. The share rises as the disk fills. With 0.0, none is
+    /// rewritten or sorted.
     pub rewrite_below: f64,
     /// Whether segments with scattered ledgers are sorted.
     pub sort_segments: bool,
@@ -135,7 +137,7 @@ impl EngineConfig {
         self
     }
 
-    /// The size of a segment in the headroom, in bytes.
+    /// The size of a segment in the headroom of a large disk, in bytes.
     pub(crate) fn small_segment_bytes(&self) -> u64 {
         self.reserve_bytes.clamp(self.segment_bytes / 8, self.segment_bytes) / BLOCK * BLOCK
     }

@@ -1,4 +1,4 @@
-//! Maintenance of sealed segments (R21): removing dead ones, rewriting thinly filled ones, sorting scattered ones.
+//! Maintenance of sealed segments (R21): carries out what the [`cleaner`] decides, and sorts scattered ones.
 //!
 //! Order: copy live entries, sync and seal the new segment, list it and unlist the old ones in one durable step, point the ledgers to it, only
 //! then unlink. States need no copying: the newest sealed log segment has a checkpoint of all of them and is never touched here.
@@ -6,36 +6,40 @@
 mod activity;
 mod batch;
 mod checkpoint;
+mod cleaner;
 mod copy;
 mod groups;
 pub(crate) mod runs;
+mod sample;
 pub(crate) mod sort;
+pub(crate) mod usage;
 
 use std::{
     collections::BTreeMap,
     path::Path,
-    slice,
     sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
 
 use tidemill_runtime::io::{Disk, DurableError};
 use tidemill_types::LedgerId;
 
-use self::copy::{Copied, copy};
+use self::{
+    cleaner::Step,
+    copy::{Copied, copy},
+};
 use crate::{
     counters::add,
     error::Poison,
-    format::{BLOCK, control::Control},
-    lane::{Lane, reserve::margin, reuse},
+    format::control::Control,
+    lane::{Lane, reuse},
     ledger::Ledger,
-    report::SpaceState,
     segment::{Extent, Segment},
     shared::Shared,
 };
 
-/// On a full disk a segment below this live share is rewritten, so that ledgers which stay do not pin the space of deleted ones.
-/// It does not apply to rewritten segments: one with many small entries is below it from the start.
-const REWRITE_BELOW_WHEN_FULL: f64 = 0.75;
+/// Segments whose cleaning has failed are left alone for this long, so that they do not keep the others waiting.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// Why a round stopped.
 pub(crate) enum Stop {
@@ -105,54 +109,32 @@ fn candidates(lane: &Lane) -> Vec<Arc<Segment>> {
     sealed().filter(|s| Some(s.number) != newest && !is_kept(s)).cloned().collect()
 }
 
+/// Takes the cleaner's next step. Returns whether there may be more to do.
 fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, Stop> {
-    let candidates = candidates(lane);
-    let dead: Vec<Arc<Segment>> = candidates.iter().filter(|s| s.live() == 0).cloned().collect();
-    if !dead.is_empty() {
-        unlist(shared, lane, &dead, |_| {})?;
-        drop(candidates);
-        remove(shared, lane, dead, false);
-        return Ok(true);
-    }
-    let mut sources: Vec<Arc<Segment>> = Vec::new();
-    let mut live = 0;
-    let room = room(shared, lane);
-    let fits = |live: u64| live + live / 2 + 16 * BLOCK <= room;
-    let is_damaged = |s: &Segment| shared.damage.segments.lock().contains_key(&(lane.index, s.number));
-    // Only its checkpoint is damaged, or it would be kept. The copy needs none.
-    if let Some(damaged) = candidates.iter().find(|s| is_damaged(s) && fits(s.live())).cloned() {
-        drop(candidates);
-        replace(shared, lane, vec![damaged], Purpose::Reclaim { after_write: throttle })?;
-        return Ok(true);
-    }
-    let mut candidates = candidates;
-    let is_full = lane.space_state() != SpaceState::ReadWrite && shared.config.rewrite_below > 0.0;
-    // On a full disk those first that free the most for what they take.
-    candidates.sort_by_key(|s| s.live());
-    for s in candidates {
-        #[expect(clippy::cast_precision_loss, reason = "a ratio that is compared with a percentage")]
-        let share = s.live() as f64 / comparable_len(&s).max(1) as f64;
-        let after = live + s.live();
-        let is_thin = share < shared.config.rewrite_below && after <= shared.config.segment_bytes / 2;
-        let is_needed = is_full && !s.rewritten && share < REWRITE_BELOW_WHEN_FULL;
-        if (is_thin || (is_needed && sources.is_empty())) && fits(after) {
-            live += s.live();
-            sources.push(s);
-        } else if is_needed
-            && fits(s.live())
-            && !worth_it(&sources, live)
-            && worth_it(slice::from_ref(&s), s.live())
-        {
-            // Short segments come first. If copying them frees nothing, they must not keep this one waiting.
-            live = s.live();
-            sources = vec![s];
+    let has_sampled = usage::wants_packing(shared, lane) && sample::sample_segments(shared, lane);
+    let (usages, goals) = usage::survey(shared, lane);
+    let Some(step) = cleaner::next_step(&usages, &goals) else { return Ok(has_sampled) };
+    let core = &shared.cores[usize::from(lane.index)];
+    let segments = |numbers: &[u32]| numbers.iter().filter_map(|n| lane.segment(*n)).collect::<Vec<_>>();
+    let (numbers, done) = match step {
+        Step::Remove(numbers) => {
+            let dead = segments(&numbers);
+            let unlisted = unlist(shared, lane, &dead, |_| {});
+            (numbers, unlisted.map(|()| remove(shared, lane, dead, false)))
+        }
+        Step::Rewrite(numbers) => {
+            let done = replace(shared, lane, segments(&numbers), Purpose::Reclaim { after_write: throttle });
+            (numbers, done)
+        }
+        Step::Release(number) => (vec![number], core.lock().release_newest(shared)),
+    };
+    if done.is_err() {
+        for segment in segments(&numbers) {
+            segment.notes.lock().retry_at = shared.config.clock.boottime() + RETRY_AFTER;
         }
     }
-    if sources.is_empty() || !worth_it(&sources, live) {
-        return Ok(false);
-    }
-    replace(shared, lane, sources, Purpose::Reclaim { after_write: throttle })?;
-    Ok(true)
+    core.lock().has_cleaned(shared);
+    done.map(|()| true)
 }
 
 /// Replaces segments by one that has their live entries in ledger order.
@@ -177,25 +159,6 @@ fn replace(
     copied.count(shared, lane);
     remove(shared, lane, sources, matches!(purpose, Purpose::Sort { .. }));
     Ok(())
-}
-
-/// The size that a segment's live bytes are compared with. For a rewritten one it leaves out the overhead per entry and ledger, which
-/// another copy would have too: otherwise one with tiny entries would be copied forever.
-fn comparable_len(segment: &Segment) -> u64 {
-    let len = segment.len.load(Ordering::Relaxed);
-    if segment.rewritten { len.min(segment.copied_bytes.load(Ordering::Relaxed) + 4 * BLOCK) } else { len }
-}
-
-/// Bytes that a copy may take for a while: what is free, and the reserve, which comes back with what the copy frees.
-fn room(shared: &Shared, lane: &Lane) -> u64 {
-    let free = shared.disk.space(&lane.dir).map_or(u64::MAX, |s| s.free.saturating_sub(margin(shared)));
-    free.saturating_add(lane.reserve_bytes.load(Ordering::Relaxed))
-}
-
-/// Small segments are mostly header, index and footer: copying one into the same size gains nothing.
-fn worth_it(sources: &[Arc<Segment>], live: u64) -> bool {
-    let old: u64 = sources.iter().map(|s| comparable_len(s)).sum();
-    live + live / 4 + 8 * BLOCK < old
 }
 
 /// Takes segments off the list, durably.
@@ -239,7 +202,7 @@ fn point(shared: &Shared, lane: &Lane, sources: &[Arc<Segment>], copied: &Copied
         }
         state.extents.retain(|x| !sources.iter().any(|s| s.number == x.segment));
         for x in extents {
-            copied.segment.add_live(i64::from(x.bytes));
+            copied.segment.add_live(i64::from(x.bytes), i64::from(x.count));
             state.add_extent(x);
         }
     }

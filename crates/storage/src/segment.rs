@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tidemill_runtime::io::File;
 use tidemill_types::{EntryId, LedgerId, entry::crc32c};
@@ -21,7 +22,7 @@ use crate::format::{
     index::{self, Place, ROWS_PER_PAGE, Run},
     states::States,
 };
-use crate::open_files::SegmentFile;
+use crate::{open_files::SegmentFile, rewrite::usage::Notes, shared::Shared};
 
 /// The most index pages that one read brings into the cache. With tiny entries, single pages would take more reads than the data.
 const PAGES_PER_READ: u32 = 8;
@@ -83,11 +84,14 @@ pub(crate) struct Segment {
     pub(crate) len: AtomicU64,
     /// Bytes of entries that are still wanted.
     pub(crate) live: AtomicI64,
+    /// The number of those entries.
+    pub(crate) live_entries: AtomicI64,
     /// Of a rewritten segment: bytes of all its entries, live or not.
     pub(crate) copied_bytes: AtomicU64,
     /// A live entry or the index in it is damaged: never rewritten, and kept while anything in it is live, so that nothing is denied (R14).
     pub(crate) keep: AtomicBool,
     pub(crate) footer: OnceLock<Footer>,
+    pub(crate) notes: Mutex<Notes>,
 }
 
 impl Segment {
@@ -97,8 +101,20 @@ impl Segment {
         self.file.unpin();
     }
 
-    pub(crate) fn add_live(&self, bytes: i64) {
+    pub(crate) fn add_live(&self, bytes: i64, entries: i64) {
         self.live.fetch_add(bytes, Ordering::Relaxed);
+        self.live_entries.fetch_add(entries, Ordering::Relaxed);
+    }
+
+    pub(crate) fn live_entries(&self) -> u64 {
+        u64::try_from(self.live_entries.load(Ordering::Relaxed)).unwrap_or(0)
+    }
+
+    /// Whether a ledger still points to this run of its directory.
+    pub(crate) fn is_live(&self, shared: &Shared, run: &Run) -> bool {
+        shared.ledgers.get(run.ledger).is_some_and(|ledger| {
+            ledger.state.lock().extents.iter().any(|x| x.segment == self.number && x.row == run.row)
+        })
     }
 
     pub(crate) fn live(&self) -> u64 {

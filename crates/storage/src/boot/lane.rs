@@ -9,6 +9,7 @@ use std::{
     },
 };
 
+use parking_lot::Mutex;
 use tidemill_runtime::io::OpenMode;
 use tidemill_types::{LedgerId, MemberId};
 
@@ -99,9 +100,11 @@ fn open_segment(
         first_group: header.map_or(1, |h| h.first_group),
         len: AtomicU64::new(len),
         live: AtomicI64::new(0),
+        live_entries: AtomicI64::new(0),
         copied_bytes: AtomicU64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
+        notes: Mutex::default(),
     };
     segment.file.unpin();
     let bad_header = header.is_none();

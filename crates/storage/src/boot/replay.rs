@@ -95,7 +95,7 @@ impl<'a> Replay<'a> {
         let mut state = ledger.state.lock();
         state.lac = state.lac.max(run.max_lac);
         state.add_extent(Extent::of(run, segment.number));
-        segment.add_live(i64::from(run.bytes));
+        segment.add_live(i64::from(run.bytes), i64::from(run.count));
     }
 
     pub(super) fn sealed(&mut self, segment: &Arc<Segment>, runs: &[Run]) {
@@ -164,7 +164,7 @@ impl<'a> Replay<'a> {
         let mut state = l.state.lock();
         for x in &state.extents {
             if let Some(s) = self.segments.get(&x.segment) {
-                s.add_live(-i64::from(x.bytes));
+                s.add_live(-i64::from(x.bytes), -i64::from(x.count));
             }
             if !h.segments.contains(&x.segment) {
                 h.segments.push(x.segment);

@@ -6,7 +6,7 @@ use tidemill_types::{ClusterId, EntryId, Incarnation, MemberId};
 use uuid::Uuid;
 
 use crate::{
-    lane::headroom::kept_for_commits,
+    lane::headroom::{kept_for_commits, small_segment_bytes},
     ledger::Ledger,
     report::{EngineInfo, LaneInfo, LedgerSummary},
     shared::Shared,
@@ -45,7 +45,7 @@ pub(super) fn info(shared: &Shared) -> EngineInfo {
                 reserve_bytes: lane.reserve_bytes.load(Ordering::Relaxed),
                 writable_bytes: lane.writable_bytes.load(Ordering::Relaxed),
                 essential_bytes,
-                has_headroom: essential_bytes >= shared.config.small_segment_bytes() / 2,
+                has_headroom: essential_bytes >= small_segment_bytes(shared, total_bytes) / 2,
                 spare_headroom_bytes: essential_bytes.saturating_sub(kept_for_commits(shared, total_bytes)),
             }
         })

@@ -374,7 +374,7 @@ impl Engine {
         Some(CollectGuard { shared: Arc::clone(&self.shared), ledger: Some(locked), id: ledger })
     }
 
-    /// One round of maintenance: removes a dead segment or rewrites one below the live share, and erases old bytes in reused files. `throttle` is called with the bytes
+    /// One round of maintenance: takes one step of cleaning in each lane, and erases old bytes in reused files. `throttle` is called with the bytes
     /// copied and may sleep. Answers whether there was something to do.
     ///
     /// # Errors

@@ -86,7 +86,7 @@ impl Core {
         let Some(active) = &mut self.active else { return };
         active.rows += 1;
         let len = bytes.len();
-        active.segment.add_live(i64::try_from(len).unwrap_or(i64::MAX));
+        active.segment.add_live(i64::try_from(len).unwrap_or(i64::MAX), 1);
         add(&shared.counters.payload_bytes, len as u64);
         add(&shared.counters.entries, 1);
         let number = active.segment.number;
@@ -116,7 +116,7 @@ impl Core {
         let mut segments: Vec<u32> = Vec::new();
         for x in std::mem::take(&mut state.extents) {
             if let Some(s) = self.lane.segment(x.segment) {
-                s.add_live(-i64::from(x.bytes));
+                s.add_live(-i64::from(x.bytes), -i64::from(x.count));
             }
             segments.push(x.segment);
         }
@@ -127,7 +127,7 @@ impl Core {
         if let Some(mut a) = active {
             if let Some(open) = &self.active {
                 let bytes: i64 = a.rows.iter().map(|r| i64::from(r.place.len)).sum();
-                open.segment.add_live(-bytes);
+                open.segment.add_live(-bytes, -i64::try_from(a.rows.len()).unwrap_or(0));
             }
             parked.append(&mut a.parked);
         }

@@ -79,6 +79,8 @@ pub(crate) struct Core {
     pub(crate) reserve: u64,
     /// The most bytes that it has had since the start.
     pub(super) largest_reserve: u64,
+    /// The bytes of the copy that the cleaner began while the lane was writable.
+    pub(super) copy_bytes: u64,
     pub(crate) stopped: bool,
 }
 
@@ -99,6 +101,7 @@ impl Core {
             recent: RecentEntries::default(),
             reserve: 0,
             largest_reserve: 0,
+            copy_bytes: 0,
             stopped: false,
         }
     }
@@ -121,7 +124,6 @@ impl Core {
     fn turn(&mut self, shared: &Shared) -> Result<Next, Poison> {
         let now = self.look_when_due(shared);
         self.check_next_segment(shared)?;
-        self.release_newest_segments(shared)?;
         let mut ops: Vec<Op> = Vec::new();
         self.lane.queue.take(shared.config.group_bytes, &mut ops);
         if !ops.is_empty() {

@@ -7,6 +7,8 @@ use crate::{config::EngineConfig, format::BLOCK, shared::Shared};
 
 /// Three quarters of it must still make a useful reserve.
 const LEAST_SEGMENT: u64 = 1 << 20;
+/// Use beyond one part in this many of the disk causes no growth. The reserve never shrinks, and other bookies may share the disk.
+const GROWTH_SHARE: u64 = 64;
 
 /// The size of a new segment in a lane that has used this many bytes: at least twice as many, so that a few rolls reach the full size.
 fn segment_bytes(config: &EngineConfig, used: u64) -> u64 {
@@ -27,19 +29,25 @@ fn reserve_bytes(config: &EngineConfig, segment: u64) -> u64 {
 impl Core {
     /// The size of the next segment.
     pub(super) fn segment_bytes(&self, shared: &Shared) -> u64 {
+        self.grown_segment_bytes(shared).min(self.largest_segment_bytes(shared))
+    }
+
+    /// The size that the lane has grown to.
+    fn grown_segment_bytes(&self, shared: &Shared) -> u64 {
         if shared.config.first_segment_bytes.is_none() {
             return shared.config.segment_bytes;
         }
         // What a queue has written counts even if it is deleted already, because small segments would slow it down.
         let written = shared.counters.bytes_written.load(Ordering::Relaxed);
         let stored = self.lane.segments.read().values().map(|segment| segment.live()).sum();
-        segment_bytes(&shared.config, written.max(stored))
+        let most = shared.disk.space(&self.lane.dir).map_or(u64::MAX, |space| space.total / GROWTH_SHARE);
+        segment_bytes(&shared.config, written.max(stored).min(most))
     }
 
     /// The size that the reserve should have now. It never shrinks, so it must not grow into the headroom.
     pub(super) fn wanted_reserve(&self, shared: &Shared) -> u64 {
         let (grown, whole) =
-            (reserve_bytes(&shared.config, self.segment_bytes(shared)), self.whole_reserve(shared));
+            (reserve_bytes(&shared.config, self.grown_segment_bytes(shared)), self.whole_reserve(shared));
         let fits =
             || shared.disk.space(&self.lane.dir).is_ok_and(|space| spare_bytes(shared, space) >= grown);
         if grown > whole && fits() { grown } else { whole }

@@ -9,10 +9,9 @@ use tidemill_runtime::io::Space;
 
 use super::{
     core::Core,
-    reserve::{Need, margin},
-    roll::RollError,
+    reserve::{LEAST, Need, margin},
 };
-use crate::{error::Poison, format::BLOCK, report::SpaceState, shared::Shared};
+use crate::{config::HEADROOM_SEGMENTS, format::BLOCK, report::SpaceState, shared::Shared};
 
 /// The headroom is at most one part in this many of the file system.
 const MAX_SHARE: u64 = 4;
@@ -25,6 +24,12 @@ const MAX_SHARE: u64 = 4;
 )]
 fn share_of(bytes: u64, share: f64) -> u64 {
     (bytes as f64 * share) as u64
+}
+
+/// The size of a segment in the headroom of a file system of `total` bytes. It shrinks with the headroom.
+pub(crate) fn small_segment_bytes(shared: &Shared, total: u64) -> u64 {
+    let fitting = total / MAX_SHARE / HEADROOM_SEGMENTS / BLOCK * BLOCK;
+    shared.config.small_segment_bytes().min(fitting.max(LEAST))
 }
 
 /// Free bytes at which no further segment is opened.
@@ -46,13 +51,13 @@ pub(crate) fn spare_bytes(shared: &Shared, space: Space) -> u64 {
 /// The last bytes of the headroom on a file system of `total` bytes, which only commits and acknowledgements should use. It is
 /// more than the half of a small segment at which a lane reports that it has no headroom.
 pub(crate) fn kept_for_commits(shared: &Shared, total: u64) -> u64 {
-    (shared.config.headroom_bytes.min(total / MAX_SHARE) / 4).max(shared.config.small_segment_bytes() / 8 * 5)
+    (shared.config.headroom_bytes.min(total / MAX_SHARE) / 4).max(small_segment_bytes(shared, total) / 8 * 5)
 }
 
 /// Whether a segment in the headroom can be created.
 fn fits_small_segment(shared: &Shared, space: Space) -> bool {
     space.used_ratio() < shared.config.space.recovery_until
-        && space.free >= shared.config.small_segment_bytes() + margin(shared)
+        && space.free >= small_segment_bytes(shared, space.total) + margin(shared)
 }
 
 impl Core {
@@ -60,8 +65,9 @@ impl Core {
     pub(super) fn ordinary_segment_bytes(&self, shared: &Shared, wanted: u64) -> Option<u64> {
         // If the file system does not report its space, creating the file will show whether there is room.
         let Ok(space) = shared.disk.space(&self.lane.dir) else { return Some(wanted) };
-        let room = space.free.saturating_sub(kept_free(shared, space)) / BLOCK * BLOCK;
-        (room >= shared.config.small_segment_bytes().min(wanted)).then_some(room.min(wanted))
+        let spare = self.without_copy(space).free.saturating_sub(kept_free(shared, space));
+        let room = spare.min(space.free.saturating_sub(floor(shared, space))) / BLOCK * BLOCK;
+        (room >= small_segment_bytes(shared, space.total).min(wanted)).then_some(room.min(wanted))
     }
 
     /// Whether a new segment for these operations can be created without the reserve file.
@@ -78,42 +84,19 @@ impl Core {
     pub(super) fn publish_room(&self, shared: &Shared, space: Space) {
         let open = if self.active.as_ref().is_some_and(|a| a.is_reserve) { 0 } else { self.open_bytes() };
         let in_new_segments = if fits_small_segment(shared, space) {
-            space.free.saturating_sub(floor(shared, space)).max(shared.config.small_segment_bytes())
+            space.free.saturating_sub(floor(shared, space)).max(small_segment_bytes(shared, space.total))
         } else {
             0
         };
         let (plain, essential) = match self.lane.space_state() {
             SpaceState::ReadWrite => {
                 let allocated = open + self.next.bytes() + self.spares.bytes();
-                (allocated + spare_bytes(shared, space), allocated + in_new_segments)
+                (allocated + spare_bytes(shared, self.without_copy(space)), allocated + in_new_segments)
             }
             SpaceState::ReadOnly => (0, open + in_new_segments),
             SpaceState::Full => (0, 0),
         };
         self.lane.writable_bytes.store(plain, Ordering::Relaxed);
         self.lane.essential_bytes.store(essential, Ordering::Relaxed);
-    }
-
-    /// On a full disk, starts a new segment if that lets maintenance free a large one.
-    pub(super) fn release_newest_segments(&mut self, shared: &Shared) -> Result<(), Poison> {
-        if !self.is_short_of_space()
-            || !self.newest_segments_waste_space(shared)
-            || !self.room_for_segment(shared, Need::Essential)
-        {
-            return Ok(());
-        }
-        match self.roll(shared, Need::Essential) {
-            Ok(()) | Err(RollError::Stalled) => Ok(()),
-            Err(RollError::Fatal(poison)) => Err(poison),
-        }
-    }
-
-    /// Whether the active or the newest sealed segment has more dead bytes than a small segment can hold.
-    fn newest_segments_waste_space(&self, shared: &Shared) -> bool {
-        let active = self.active.as_ref().map(|a| a.data_end.saturating_sub(a.segment.live()));
-        let segments = self.lane.segments.read();
-        let newest = segments.values().rev().find(|s| s.footer.get().is_some() && !s.rewritten);
-        let sealed = newest.map(|s| s.len.load(Ordering::Relaxed).saturating_sub(s.live()));
-        active.max(sealed).is_some_and(|dead| dead > shared.config.small_segment_bytes())
     }
 }

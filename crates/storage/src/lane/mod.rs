@@ -3,6 +3,7 @@
 mod acting;
 mod ahead;
 mod apply;
+mod cleaning;
 pub(crate) mod control;
 mod core;
 mod early_roll;

@@ -119,7 +119,7 @@ impl Core {
         }
         // Every group takes at least one block, so the active segment cannot reach this number.
         let first_group = self.next_group + len.saturating_sub(active.data_end) / BLOCK;
-        let early_size = active.early.file_size();
+        let early_size = active.early.file_size().map(|size| size.min(self.largest_segment_bytes(shared)));
         self.next.retry_at = now + RETRY_AFTER;
         if !self.has_spare_segments(shared, SPARE_SEGMENTS) {
             return Ok(());

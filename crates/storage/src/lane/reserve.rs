@@ -10,9 +10,9 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use tidemill_runtime::io::{File, OpenMode, Space, TEMP_SUFFIX};
+use tidemill_runtime::io::{File, OpenMode, TEMP_SUFFIX};
 
-use super::core::Core;
+use super::{core::Core, headroom::small_segment_bytes};
 use crate::{format::BLOCK, shared::Shared};
 
 /// Name of the file in a lane folder.
@@ -101,7 +101,8 @@ impl Core {
         let made = match self.ordinary_segment_bytes(shared, size) {
             Some(size) if need == Need::Plain || !self.is_short_of_space() => create(size, Need::Plain),
             _ if need != Need::Plain && self.room_for_segment(shared, need) => {
-                create(shared.config.small_segment_bytes(), Need::Essential)
+                let total = shared.disk.space(&self.lane.dir).map_or(u64::MAX, |space| space.total);
+                create(small_segment_bytes(shared, total), Need::Essential)
             }
             _ => Err(full("no room for another segment")),
         };
@@ -138,15 +139,13 @@ impl Core {
         Ok((file, size, Need::Urgent))
     }
 
-    /// A file for a rewritten segment. When there is no room it gets the reserve's: rewriting is what makes room again, and
-    /// the reserve is made anew from it.
-    pub(crate) fn copy_file(&mut self, shared: &Shared, path: &Path, size: u64) -> io::Result<Arc<dyn File>> {
-        let is_short = |s: io::Result<Space>| s.is_ok_and(|s| s.free < size + margin(shared));
-        if self.reserve > 0 && is_short(shared.disk.space(&self.lane.dir)) {
+    /// Deletes the reserve, so that a copy can have its space. It is created again from what the copy frees.
+    pub(super) fn give_up_reserve(&mut self, shared: &Shared) -> io::Result<()> {
+        if self.reserve > 0 {
             shared.disk.remove(&self.reserve_path())?;
             self.set_reserve(0);
         }
-        shared.disk.create(path, size)
+        Ok(())
     }
 
     /// Bytes that fences, collections and recovery adds can still get.

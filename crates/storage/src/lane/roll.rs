@@ -8,6 +8,7 @@ use std::{
     },
 };
 
+use parking_lot::Mutex;
 use tidemill_runtime::io::DurableError;
 use uuid::Uuid;
 
@@ -226,9 +227,11 @@ impl Core {
             first_group: new.header.first_group,
             len: AtomicU64::new(new.size),
             live: AtomicI64::new(0),
+            live_entries: AtomicI64::new(0),
             copied_bytes: AtomicU64::new(0),
             keep: AtomicBool::new(false),
             footer: OnceLock::new(),
+            notes: Mutex::default(),
         })
     }
 }

@@ -28,6 +28,11 @@ impl Lane {
         self.space.store(state as u8, Ordering::Relaxed);
     }
 
+    /// What plain adds can still write and the size of the file system, as last looked at.
+    pub(crate) fn writable_and_total_bytes(&self) -> (u64, u64) {
+        (self.writable_bytes.load(Ordering::Relaxed), self.total_bytes.load(Ordering::Relaxed))
+    }
+
     /// Used share of the file system, as last looked at.
     pub(super) fn used_ratio(&self) -> f64 {
         let free = self.free_bytes.load(Ordering::Relaxed);
@@ -66,7 +71,8 @@ impl Core {
         };
         self.lane.free_bytes.store(space.free, Ordering::Relaxed);
         self.lane.total_bytes.store(space.total, Ordering::Relaxed);
-        let used = space.used_ratio();
+        let lasting = self.without_copy(space);
+        let used = lasting.used_ratio();
         let limits = &shared.config.space;
         let before = self.lane.space_state();
         // Without a segment that is open to it the next add needs room for one, whatever the shares say. Without a reserve nothing
@@ -75,7 +81,7 @@ impl Core {
         let no_room = (closed && !self.room_for_segment(shared, Need::Plain))
             || self.reserve < LEAST
             // Other files have taken the headroom, so the rest of the active segment has to serve as such.
-            || space.free < kept_free(shared, space) / 2;
+            || lasting.free < kept_free(shared, space) / 2;
         let state = if used >= limits.read_only_at || no_room {
             self.shut(shared, used, no_room)
         } else if used < limits.read_write_below {

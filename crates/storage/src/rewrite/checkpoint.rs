@@ -7,6 +7,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
 };
 
+use parking_lot::Mutex;
 use tidemill_runtime::io::File;
 
 use super::{
@@ -46,9 +47,11 @@ pub(super) fn copy_checkpoint(shared: &Shared, lane: &Lane, newest: &Segment) ->
         first_group: footer.last_group + 1,
         len: AtomicU64::new(0),
         live: AtomicI64::new(0),
+        live_entries: AtomicI64::new(0),
         copied_bytes: AtomicU64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
+        notes: Mutex::default(),
     };
     let entry = Listed { uuid: segment.uuid, sealed: true, rewritten: false };
     let listed = write(shared, lane, &segment, &states).and_then(|()| {

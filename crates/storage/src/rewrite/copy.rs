@@ -8,10 +8,11 @@ use std::{
     },
 };
 
+use parking_lot::Mutex;
 use tidemill_runtime::io::File;
 use tidemill_types::LedgerId;
 
-use super::{Handles, Purpose, Stop, batch::BatchReader, groups::Groups, unlink};
+use super::{Handles, Purpose, Stop, batch::BatchReader, groups::Groups, sample::Saving, unlink};
 use crate::{
     counters::add,
     format::{
@@ -143,8 +144,7 @@ fn live(
 /// The most bytes that the new segment will have: on a full disk it may not take more than it says.
 fn size(entries: &[Live], group_bytes: usize, packs: bool) -> u64 {
     let (mut data, mut group, mut ledgers) = (0, 0, 0);
-    // Blocks are smaller than their entries, but may fall into more groups, each with its own padding.
-    let slack = if packs { 2 * BLOCK } else { 0 };
+    let slack = group_slack(packs);
     let close = |group: u64| if group == 0 { 0 } else { block_up(GROUP_HEAD as u64 + group) + slack };
     for (i, l) in entries.iter().enumerate() {
         let len = u64::from(l.place.len);
@@ -159,8 +159,13 @@ fn size(entries: &[Live], group_bytes: usize, packs: bool) -> u64 {
     BLOCK + data + close(group) + pages * BLOCK + block_up(ledgers * index::RUN as u64) + BLOCK
 }
 
+/// Blocks are smaller than their entries, but may fall into more groups, each with its own padding.
+pub(super) fn group_slack(packs: bool) -> u64 {
+    if packs { 2 * BLOCK } else { 0 }
+}
+
 /// Short ones: no sync is saved by a long one here, and adds wait behind each.
-fn group_bytes(shared: &Shared) -> usize {
+pub(super) fn group_bytes(shared: &Shared) -> usize {
     shared.config.group_bytes.min(1 << 20)
 }
 
@@ -205,10 +210,15 @@ pub(super) fn copy(
         first_group: 1,
         len: AtomicU64::new(size),
         live: AtomicI64::new(0),
+        live_entries: AtomicI64::new(0),
         copied_bytes: AtomicU64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
+        notes: Mutex::default(),
     };
+    if packs {
+        segment.notes.lock().saving = Saving::Nothing;
+    }
     let reader = BatchReader::new(shared, purpose, sources);
     match fill(shared, lane, &segment, &entries, reader, purpose, packs) {
         Ok((runs, packed_entries)) => {

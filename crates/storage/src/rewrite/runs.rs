@@ -48,10 +48,7 @@ impl Runs {
         }
         let mut places = Vec::new();
         for run in segment.read_runs(footer)? {
-            let is_live = shared.ledgers.get(run.ledger).is_some_and(|ledger| {
-                ledger.state.lock().extents.iter().any(|x| x.segment == segment.number && x.row == run.row)
-            });
-            if is_live {
+            if segment.is_live(shared, &run) {
                 places.clear();
                 for row in run.row..run.row + run.count {
                     places.push(segment.row(&shared.cache, run.first, row)?.1);

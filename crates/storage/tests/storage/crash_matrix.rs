@@ -206,6 +206,45 @@ fn live_and_reuse(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
     }
 }
 
+/// A life on a disk without a free block, which is cleaned until it takes writes again. The copies need the reserve and the rest of
+/// the active segment, and the newest segments have to be released. Fences and a collection arrive during the copies.
+fn live_on_a_full_disk(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
+    let first = (1000 + 10 * life) as u64;
+    for e in 0..60 {
+        for ledger in first..first + 5 {
+            send(engine, told, ledger, e, AddKind::Normal);
+        }
+        if e % 6 == 5 {
+            engine.step();
+        }
+    }
+    let Ok(space) = bench.disk.space(&bench.config.lanes[0]) else { return };
+    bench.disk.set_total(space.total - space.free);
+    collect(engine, told, first);
+    collect(engine, told, first + 1);
+    let writes = Cell::new(0);
+    let meanwhile = |_| {
+        writes.set(writes.get() + 1);
+        match writes.get() {
+            9 => collect(engine, told, first + 2),
+            n if n % 8 == 2 => fence(engine, told, 400 + 100 * life as u64 + n),
+            _ => {}
+        }
+        engine.step();
+    };
+    for _ in 0..2 {
+        bench.clock.advance(Duration::from_secs(60));
+        engine.step();
+        while engine.maintain(&meanwhile).is_ok_and(|worked| worked) {}
+    }
+    if engine.poisoned().is_none() && has_power(bench) {
+        assert_eq!(engine.info().lanes[0].space, SpaceState::ReadWrite);
+        told.lock().positions = engine.positions();
+    }
+    // Restarts without a free block have their own tests.
+    bench.disk.set_total(space.total);
+}
+
 type Script = fn(&Bench, &Engine, &Shared, i64);
 
 fn check(engine: &Engine, report: &BootReport, told: &Told, what: &str) {
@@ -305,6 +344,12 @@ fn power_loss_at_every_operation_of_a_sort() {
     matrix(live_and_sort, 1, 1, &PLANS);
     matrix(live_and_sort, 1, 1, &[CrashPlan::LastChange]);
     matrix(live_and_sort, 2, 3, &PLANS);
+}
+
+#[test]
+fn r21_power_loss_at_every_operation_of_cleaning_a_full_disk() {
+    matrix(live_on_a_full_disk, 1, 1, &PLANS);
+    matrix(live_on_a_full_disk, 1, 1, &[CrashPlan::LastChange]);
 }
 
 #[test]

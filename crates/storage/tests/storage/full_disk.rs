@@ -309,7 +309,7 @@ fn growing(seed: u64) -> Bench {
     let mut bench = bench(seed);
     (bench.config.segment_bytes, bench.config.reserve_bytes) = (8 << 20, 2 << 20);
     (bench.config.first_segment_bytes, bench.config.max_entry_bytes) = (Some(1 << 20), 128 << 10);
-    bench.disk.set_total(100 << 20);
+    bench.disk.set_total(1 << 30);
     bench
 }
 
@@ -340,13 +340,15 @@ fn a_lane_that_starts_small_takes_space_in_proportion_to_its_use_and_reaches_its
 fn a_reserve_grows_only_while_that_leaves_the_headroom_free() {
     let bench = growing(55);
     let (engine, _) = bench.boot();
-    bench.disk.set_total(used(&bench) + (1600 << 10));
+    let (other, space) =
+        (bench.config.lanes[0].join("other"), bench.disk.space(&bench.config.lanes[0]).unwrap());
+    bench.disk.create(&other, space.free - space.total / 20 - (1 << 20)).unwrap();
     for e in 0..8 {
         bench.clock.advance(Duration::from_secs(1));
         assert_eq!(add(&engine, entry_of(1, e, 100_000, 0), AddKind::Normal), Some(AddOutcome::Ok));
     }
     assert_eq!(engine.info().lanes[0].reserve_bytes, 768 << 10);
-    bench.disk.set_total(100 << 20);
+    bench.disk.remove(&other).unwrap();
     bench.clock.advance(Duration::from_secs(2));
     engine.step();
     assert_eq!(engine.info().lanes[0].reserve_bytes, 1536 << 10);

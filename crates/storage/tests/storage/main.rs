@@ -2,6 +2,7 @@
 //!
 //! `allocations.rs` is a separate binary because it replaces the global allocator.
 
+mod cleaner;
 mod common;
 mod corpus;
 mod corruption;
@@ -12,6 +13,7 @@ mod engine;
 mod full_disk;
 mod headroom;
 mod holes;
+mod month;
 mod next_segment;
 mod packed;
 mod read_ahead;

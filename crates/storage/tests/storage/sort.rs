@@ -201,6 +201,8 @@ fn thousands_of_ledgers_with_one_tiny_entry_are_not_rewritten_again_and_again() 
     bench.config.rewrite_below = 0.9;
     let (mut engine, _) = bench.boot();
     write(&engine, 1..=3_000, 0..1, 1);
+    write(&engine, 4_000..=4_000, 0..10, 12_000);
+    collect(&engine, 4_000);
     settle(&bench.clock, &engine);
     assert_eq!(engine.stats().sealed_segments, 0);
     let mut rewritten = Vec::new();
