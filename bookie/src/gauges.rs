@@ -69,7 +69,7 @@ impl Collector for EngineCollector {
                 "Segments rewritten in ledger order to speed up reads",
                 stats.sorted_segments,
             ),
-            ("packed_entries", "Entries rewritten into packed blocks", stats.packed_entries),
+            ("packed_entries", "Entries rewritten or copied into packed blocks", stats.packed_entries),
             ("scrubbed_bytes", "Bytes verified by the scrubber", stats.scrubbed_bytes),
             ("scrubbed_segments", "Segments verified by the scrubber", stats.scrubbed_segments),
             (

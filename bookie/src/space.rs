@@ -24,6 +24,16 @@ pub(crate) fn writable_bytes(info: &EngineInfo) -> u64 {
     least.saturating_mul(info.lanes.len() as u64)
 }
 
+/// Bytes that drains and moves may still write, if they spread evenly over the lanes. They stop at `percent` of a disk, and a
+/// twentieth of it before the bookie would become read-only, which comes first on a small disk.
+pub(crate) fn copy_room_bytes(info: &EngineInfo, percent: u8) -> u64 {
+    let rooms = info.lanes.iter().map(|l| {
+        let kept = l.total_bytes / 100 * u64::from(100_u8.saturating_sub(percent));
+        l.free_bytes.saturating_sub(kept).min(l.writable_bytes.saturating_sub(l.total_bytes / 20))
+    });
+    rooms.min().unwrap_or(0).saturating_mul(info.lanes.len() as u64)
+}
+
 /// Free bytes of the fullest lane times their number: what ledgers that are spread evenly can still get.
 pub(crate) fn free_bytes(info: &EngineInfo) -> u64 {
     let least = info.lanes.iter().map(|l| l.free_bytes).min().unwrap_or(0);

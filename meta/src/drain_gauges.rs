@@ -9,7 +9,7 @@ use tidemill_proto::meta::DrainStatus;
 /// A name, its help, and its value for one bookie.
 type Family = (&'static str, &'static str, fn(&DrainStatus) -> u64);
 
-const FAMILIES: [Family; 5] = [
+const FAMILIES: [Family; 6] = [
     ("drain_active", "1 while the bookie is draining (leader only)", |d| d.draining.into()),
     (
         "drain_remaining_seconds",
@@ -22,6 +22,11 @@ const FAMILIES: [Family; 5] = [
     ("drain_moved_bytes", "Payload bytes that have left the bookie during its drain (leader only)", |d| {
         d.moved_bytes
     }),
+    (
+        "drain_missing_bytes",
+        "Stored bytes of the bookie that the other bookies have no room for (leader only)",
+        |d| d.missing_bytes,
+    ),
     ("drain_stalled", "1 while the bookie's drain makes no progress (leader only)", |d| d.stalled.into()),
 ];
 

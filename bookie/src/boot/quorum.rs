@@ -214,6 +214,8 @@ pub(crate) async fn open_session(
 ) -> Result<Session, Ended> {
     let (engine, watchdog) = (engine.clone(), quorum.core.watchdog.clone());
     let (copy_rate, copy_limit) = (quorum.core.copy_rate.clone(), quorum.core.config.repair_bytes_per_second);
+    let copy_percent =
+        quorum.core.config.disk_read_write_percent.max(tidemill_runtime::defaults::DISK_COPY_PERCENT);
     let report: ReportSource = Arc::new(move || {
         let info = engine.info();
         RenewalReport {
@@ -223,6 +225,8 @@ pub(crate) async fn open_session(
                 total_bytes: space::total_bytes(&info),
                 copy_bytes_per_second: copy_rate.load(std::sync::atomic::Ordering::Relaxed),
                 copy_limit_bytes_per_second: copy_limit,
+                copy_room_bytes: Some(space::copy_room_bytes(&info, copy_percent)),
+                packs_copies: engine.packs(),
             }),
             read_only: space::is_read_only(&info),
             disk: watchdog.condition(),

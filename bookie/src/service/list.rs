@@ -37,7 +37,14 @@ fn held(engine: &Engine, s: &LedgerSummary) -> HeldLedger {
         RangesOutcome::Ranges { ranges, .. } => ranges.iter().map(count).sum(),
         RangesOutcome::NoSuchLedger | RangesOutcome::Unknown(_) => 0,
     };
-    HeldLedger { ledger: s.ledger.0, fenced: s.fenced, lac: s.lac.0, last_entry: s.last_entry.0, entries }
+    HeldLedger {
+        ledger: s.ledger.0,
+        fenced: s.fenced,
+        lac: s.lac.0,
+        last_entry: s.last_entry.0,
+        entries,
+        stored_bytes: s.stored_bytes(entries),
+    }
 }
 
 fn count(r: &EntryRange) -> u64 {

@@ -17,7 +17,7 @@ mod sink;
 pub(crate) use add::AddService as DataService;
 pub(crate) use control::ControlService;
 pub(crate) use read_turns::ReadTurns;
-pub(crate) use recovery_add::run as recovery_add;
+pub(crate) use recovery_add::copies as add_copies;
 use tidemill_proto::convert::{self, Details};
 use tidemill_types::ErrorCode;
 use tonic::Status;

@@ -45,6 +45,7 @@ async fn ledgers_ranges_and_figures() {
     );
     let l = &first[0];
     assert_eq!((l.fenced, l.lac, l.last_entry, l.entries), (true, 19, 20, 6));
+    assert!(l.stored_bytes > 6 * tidemill_types::entry::HEADER_LEN as u64 && l.stored_bytes < 1_000, "{l:?}");
     assert!(!first[1].fenced);
     assert_eq!(page(first[2].ledger, 10).await.ledgers.len(), 2);
     assert_eq!(page(0, 0).await.code(), Code::Invalid);

@@ -20,6 +20,15 @@ const LOOK: Duration = Duration::from_secs(1);
 pub fn run(global: &Global, bookie: &str, undo: bool, wait: bool) -> Result<(), CliError> {
     let quiet = global.quiet;
     connect::run(global, |client| async move {
+        // A caller may be allowed to drain without being allowed to describe. Other errors recur in the next request.
+        if !undo
+            && let Ok(before) = client.admin().describe_bookie(bookie).await
+            && let Some(shortage) = before.drain.as_ref().and_then(shortage_text)
+        {
+            output::note(&format!(
+                "warning: the drain {shortage}; it starts anyway, and pauses until there is room"
+            ));
+        }
         let now = client.admin().drain_bookie(bookie, undo).await?;
         if undo {
             return output::print(&format!("bookie {} is {} again\n", name(&now), state(&now)));
@@ -43,9 +52,10 @@ async fn until_empty(client: &Client, mut now: v1::BookieNeeds, quiet: bool) -> 
     let id = now.member.as_ref().map(|m| m.id.clone()).unwrap_or_default();
     let mut told = None;
     while now.named > 0 && state(&now) == "draining" {
-        if !quiet && told != Some(now.named) {
+        let progress = Some((now.named, now.drain.as_ref().is_some_and(|d| d.paused)));
+        if !quiet && told != progress {
             output::note(line(&now).trim_end());
-            told = Some(now.named);
+            told = progress;
         }
         tokio::time::sleep(LOOK).await;
         now = client.admin().describe_bookie(&id).await?;
@@ -75,7 +85,7 @@ fn line(b: &v1::BookieNeeds) -> String {
     let first = b.needs.first().map_or_else(String::new, |n| {
         format!("; first: ledger {} of {}/{}, {}", n.ledger, n.topic, n.partition, n.why)
     });
-    let progress = b.drain.as_ref().map(|d| format!("; {}", drain_text(d))).unwrap_or_default();
+    let progress = b.drain.as_ref().map(|d| format!("; {}", full_text(d))).unwrap_or_default();
     format!(
         "bookie {} is {}: {} ledgers ({}) depend on it{first}{progress}\n",
         name(b),
@@ -95,9 +105,21 @@ pub(super) fn drain_text(d: &v1::DrainStatus) -> String {
     match (d.draining, d.stalled) {
         (false, _) => format!("would take {estimate}"),
         (true, _) if d.ledgers == 0 => "100% done".to_owned(),
+        (true, _) if d.paused => format!("{percent}% done, paused until a receiving bookie has room"),
         (true, true) => format!("{percent}% done, stalled"),
         (true, false) => format!("{percent}% done, time left: {estimate}"),
     }
+}
+
+/// [`drain_text`], and whether the drain fits.
+pub(super) fn full_text(d: &v1::DrainStatus) -> String {
+    shortage_text(d).map_or_else(|| drain_text(d), |shortage| format!("{}; it {shortage}", drain_text(d)))
+}
+
+fn shortage_text(d: &v1::DrainStatus) -> Option<String> {
+    let (stored, missing) = (bytesize::ByteSize(d.stored_bytes), bytesize::ByteSize(d.missing_bytes));
+    (d.missing_bytes > 0)
+        .then(|| format!("does not fit: the other bookies lack room for {missing} of {stored}"))
 }
 
 pub(super) fn drain_json(d: &v1::DrainStatus) -> serde_json::Value {
@@ -105,6 +127,7 @@ pub(super) fn drain_json(d: &v1::DrainStatus) -> serde_json::Value {
         "bookie": d.bookie, "name": d.name, "draining": d.draining, "ledgers": d.ledgers,
         "remainingBytes": d.remaining_bytes, "offloadedBytes": d.offloaded_bytes, "movedBytes": d.moved_bytes,
         "remainingMs": d.remaining_ms, "bytesPerSecond": d.bytes_per_second, "measured": d.measured, "stalled": d.stalled,
+        "storedBytes": d.stored_bytes, "missingBytes": d.missing_bytes, "paused": d.paused,
     })
 }
 
@@ -116,7 +139,7 @@ pub(super) fn text(b: &v1::BookieNeeds) -> String {
         .iter()
         .map(|n| vec![n.ledger.to_string(), format!("{}/{}", n.topic, n.partition), n.why.clone()])
         .collect();
-    let drain = b.drain.as_ref().map(|d| format!("drain: {}\n", drain_text(d))).unwrap_or_default();
+    let drain = b.drain.as_ref().map(|d| format!("drain: {}\n", full_text(d))).unwrap_or_default();
     format!(
         "name: {}\nid: {}\nstate: {}\nlive: {}\nnamed: {}\nledgers: {} ({} at most)\n{drain}\n{}",
         escape(&m.name),
@@ -161,5 +184,10 @@ mod tests {
         assert_eq!(drain_text(&drain), "25% done, time left: about 1m 30s at 4 B/s");
         drain.stalled = true;
         assert_eq!(drain_text(&drain), "25% done, stalled");
+        (drain.paused, drain.stored_bytes, drain.missing_bytes) = (true, 200, 50);
+        assert_eq!(
+            full_text(&drain),
+            "25% done, paused until a receiving bookie has room; it does not fit: the other bookies lack room for 50 B of 200 B"
+        );
     }
 }

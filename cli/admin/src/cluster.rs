@@ -207,7 +207,7 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
         };
         let state = if m.state == "ro" { "read-only" } else { &m.state };
         let drain = s.drains.iter().find(|d| d.draining && d.bookie == m.id && d.ledgers > 0);
-        let progress = drain.map(|d| format!("; {}", crate::bookie_drain::drain_text(d))).unwrap_or_default();
+        let progress = drain.map(|d| format!("; {}", crate::bookie_drain::full_text(d))).unwrap_or_default();
         text.push_str(&format!("  {} ({}) is {state}: {needed}{progress}\n", escape(&m.name), m.id));
     }
     let estimates = s.drains.iter().filter(|d| !d.draining && d.remaining_bytes > 0);

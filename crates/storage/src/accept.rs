@@ -60,7 +60,7 @@ fn first_touch(shared: &Shared, entry: &Entry, kind: AddKind, ack: AckTo) -> Acc
     Accepted::Answer(ack, AddOutcome::FirstTouch { ticket, entry: entry.bytes().clone(), kind })
 }
 
-fn handle(shared: &Shared, entry: &Entry, kind: AddKind) -> Option<Arc<Ledger>> {
+pub(crate) fn handle(shared: &Shared, entry: &Entry, kind: AddKind) -> Option<Arc<Ledger>> {
     let id = entry.header().ledger;
     match kind {
         AddKind::Normal | AddKind::Essential if shared.limbo() => shared.ledgers.get(id),
@@ -185,7 +185,7 @@ fn present(shared: &Shared, ledger: &Ledger, state: &LedgerState, entry: &Entry)
     }
 }
 
-fn overloaded(shared: &Shared) -> AddOutcome {
+pub(crate) fn overloaded(shared: &Shared) -> AddOutcome {
     add(&shared.counters.refused_overloaded, 1);
     AddOutcome::Overloaded { retry_after: shared.config.overload_delay }
 }

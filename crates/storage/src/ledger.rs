@@ -1,6 +1,6 @@
 //! The one handle of a ledger (R13): its fence, its accepted adds, where its entries lie.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::RangeInclusive};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -51,6 +51,13 @@ pub(crate) struct Active {
     /// Adds that were accepted and are not indexed yet, in that order.
     pub(crate) pending: VecDeque<(i64, Bytes)>,
     pub(crate) parked: Vec<Parked>,
+}
+
+impl Active {
+    /// The bytes of its rows. Those of a block share its place, which counts once.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.rows.chunk_by(|a, b| a.place == b.place).map(|rows| u64::from(rows[0].place.len)).sum()
+    }
 }
 
 #[derive(Debug)]
@@ -118,6 +125,17 @@ impl LedgerState {
 
     pub(crate) fn pending_bytes(&self, entry: i64) -> Option<&Bytes> {
         self.active.as_ref()?.pending.iter().rev().find(|(e, _)| *e == entry).map(|(_, b)| b)
+    }
+
+    /// Whether one of these entries is accepted or stored, or falls into a gap of an extent.
+    pub(crate) fn may_have_any(&self, entries: RangeInclusive<i64>) -> bool {
+        let is_in_active = |a: &Active| {
+            let next = a.rows.get(a.rows.partition_point(|row| row.entry < *entries.start()));
+            next.is_some_and(|row| row.entry <= *entries.end())
+                || a.pending.iter().any(|(e, _)| entries.contains(e))
+        };
+        self.active.as_deref().is_some_and(is_in_active)
+            || self.extents.iter().any(|x| x.first <= *entries.end() && *entries.start() <= x.last)
     }
 
     /// The entry is read from the disk from now on.
@@ -212,8 +230,7 @@ impl LedgerState {
     /// Bytes of its entries.
     pub(crate) fn bytes(&self) -> u64 {
         let sealed: u64 = self.extents.iter().map(|x| u64::from(x.bytes)).sum();
-        sealed
-            + self.active.as_ref().map_or(0, |a| a.rows.iter().map(|r| u64::from(r.place.len)).sum::<u64>())
+        sealed + self.active.as_deref().map_or(0, Active::bytes)
     }
 
     pub(crate) fn lac(&self) -> EntryId {

@@ -19,6 +19,7 @@
 //! that the process exits (R17).
 
 mod accept;
+mod accept_copies;
 mod acks;
 mod boot;
 mod collect;

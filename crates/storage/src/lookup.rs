@@ -274,7 +274,12 @@ pub(crate) fn read_next(
 /// block's own header cannot be trusted.
 fn note_block(shared: &Shared, ledger: &Ledger, entry: i64) {
     let place_of = |entry: i64| {
-        let Located::Sealed(extents) = ledger.state.lock().locate(entry) else { return None };
+        let located = ledger.state.lock().locate(entry);
+        let extents = match located {
+            Located::At(segment, place) => return Some((segment, place)),
+            Located::Sealed(extents) => extents,
+            Located::Memory(_) | Located::Pending | Located::Absent => return None,
+        };
         let Resolved::At(segment, place) = resolve(shared, shared.lane_of(ledger), &extents, entry) else {
             return None;
         };

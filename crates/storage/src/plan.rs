@@ -120,6 +120,9 @@ impl Plan {
                     let is_added = row.entry == self.next
                         && match &row.bytes {
                             Some(bytes) => self.add_memory(bytes),
+                            None if self.last_place == Some((segment.number, row.place)) => {
+                                self.add_packed(true)
+                            }
                             None => self.add_place(&segment, row.place),
                         };
                     if !is_added {

@@ -174,3 +174,11 @@ pub struct LedgerSummary {
     /// Bytes of its entries on disk.
     pub bytes: u64,
 }
+
+impl LedgerSummary {
+    /// What it takes on the disk with the index of its `entries`.
+    #[must_use]
+    pub fn stored_bytes(&self, entries: u64) -> u64 {
+        self.bytes + entries * crate::format::index::ROW as u64
+    }
+}

@@ -78,7 +78,7 @@ pub struct Stats {
     pub removed_segments: u64,
     /// Segments rewritten only to put them in ledger order.
     pub sorted_segments: u64,
-    /// Entries that were rewritten into blocks.
+    /// Entries that were rewritten or copied into blocks.
     pub packed_entries: u64,
     /// Bytes read by scrubbing.
     pub scrubbed_bytes: u64,

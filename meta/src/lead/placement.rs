@@ -5,12 +5,34 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tidemill_metadata::State;
 use tidemill_proto::meta::{CapacityReport, OpenBytes, PlacementStatus};
-use tidemill_types::{BookieId, BookieState, MemberId};
+use tidemill_runtime::defaults::DISK_COPY_PERCENT;
+use tidemill_types::{BookieId, BookieState, MemberId, tenant::rounded_size};
+
+/// What a bookie's latest renewal says about its disks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Capacity {
+    pub(super) report: CapacityReport,
+    /// Exact, unlike that of its member record.
+    pub(super) free_bytes: u64,
+}
+
+impl Capacity {
+    /// The bytes that drains and moves may still write to it.
+    pub(super) fn copy_room(&self) -> u64 {
+        let kept = self.report.total_bytes / 100 * u64::from(100 - DISK_COPY_PERCENT);
+        self.report.copy_room_bytes.unwrap_or(self.free_bytes.saturating_sub(kept))
+    }
+
+    /// Whether its listing has the ledgers' sizes, which came with the same release as the room.
+    pub(super) fn lists_sizes(&self) -> bool {
+        self.report.copy_room_bytes.is_some()
+    }
+}
 
 /// Shared by the service and the auditor.
 #[derive(Debug, Default)]
 pub(crate) struct Placement {
-    capacities: Mutex<BTreeMap<BookieId, CapacityReport>>,
+    capacities: Mutex<BTreeMap<BookieId, Capacity>>,
     /// What the open ledgers of each broker store on each bookie.
     open: Mutex<BTreeMap<MemberId, Vec<(BookieId, u64)>>>,
     status: Mutex<Option<PlacementStatus>>,
@@ -18,8 +40,8 @@ pub(crate) struct Placement {
 
 impl Placement {
     /// Records the report of a bookie's renewal.
-    pub(crate) fn heard(&self, bookie: BookieId, report: CapacityReport) {
-        self.capacities.lock().insert(bookie, report);
+    pub(crate) fn heard(&self, bookie: BookieId, report: CapacityReport, free_bytes: u64) {
+        self.capacities.lock().insert(bookie, Capacity { report, free_bytes });
     }
 
     /// Records the report of a broker's renewal.
@@ -41,7 +63,7 @@ impl Placement {
     }
 
     /// The latest reports. Those of bookies that are gone are forgotten.
-    pub(super) fn capacities(&self, state: &State) -> BTreeMap<BookieId, CapacityReport> {
+    pub(super) fn capacities(&self, state: &State) -> BTreeMap<BookieId, Capacity> {
         let mut capacities = self.capacities.lock();
         capacities.retain(|id, _| {
             state.member(*id).is_some_and(|m| !matches!(m.state, BookieState::Lost | BookieState::Retired))
@@ -52,6 +74,22 @@ impl Placement {
     /// Sets the result of the auditor's last pass, or `None` when the term ends.
     pub(super) fn publish(&self, status: Option<PlacementStatus>) {
         *self.status.lock() = status;
+    }
+
+    /// A sentence for each running drain that cannot finish for lack of space.
+    pub(super) fn drains_without_room(&self) -> Vec<String> {
+        let status = self.status.lock();
+        let short =
+            status.iter().flat_map(|status| &status.drains).filter(|d| d.draining && d.missing_bytes > 0);
+        short
+            .map(|d| {
+                format!(
+                    "the drain of bookie {} needs {} more space on the other bookies",
+                    d.name,
+                    rounded_size(d.missing_bytes)
+                )
+            })
+            .collect()
     }
 
     /// `None` unless this member leads and its auditor has run.

@@ -103,7 +103,8 @@ pub(super) async fn follow_voters(node: &Node) {
         let location = |id| known.get(&id).map(|(node, zone)| Location { node, zone }).unwrap_or_default();
         let voters: Vec<_> = membership.voter_ids().map(location).collect();
         node.duties.warnings.lock().metadata_quorum = Some(majorities(&voters));
-        let near_limits = node.machine.state().near_limits();
+        let mut near_limits = node.machine.state().near_limits();
+        near_limits.extend(node.duties.placement.drains_without_room());
         node.duties.warnings.lock().near_limits = near_limits;
         tokio::time::sleep(INTERVAL).await;
     }

@@ -40,7 +40,7 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         Renewal::Renewed(ttl) => {
             node.counters.renewals.inc();
             if let Some(capacity) = r.capacity.filter(|_| role == Some(MemberRole::Bookie)) {
-                node.duties.placement.heard(member, capacity);
+                node.duties.placement.heard(member, capacity, r.free_bytes);
             }
             if role == Some(MemberRole::Broker) {
                 node.duties.placement.heard_open(member, &r.open);

@@ -900,7 +900,13 @@ type DrainStatus struct {
 	// Whether that rate was measured, in this drain or in an earlier repair. If not, it is assumed or is a configured limit.
 	Measured bool `protobuf:"varint,10,opt,name=measured,proto3" json:"measured,omitempty"`
 	// The drain has made no progress for five minutes, so the estimate does not hold.
-	Stalled       bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	Stalled bool `protobuf:"varint,11,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// What the ledgers that have to be copied take on the bookie's disks.
+	StoredBytes uint64 `protobuf:"varint,12,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// The part of `stored_bytes` that the other bookies have no room for. The drain cannot finish until it is 0.
+	MissingBytes uint64 `protobuf:"varint,13,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
+	// The drain waits until a receiving bookie has room, and then continues by itself.
+	Paused        bool `protobuf:"varint,14,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1008,6 +1014,27 @@ func (x *DrainStatus) GetMeasured() bool {
 func (x *DrainStatus) GetStalled() bool {
 	if x != nil {
 		return x.Stalled
+	}
+	return false
+}
+
+func (x *DrainStatus) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetMissingBytes() uint64 {
+	if x != nil {
+		return x.MissingBytes
+	}
+	return 0
+}
+
+func (x *DrainStatus) GetPaused() bool {
+	if x != nil {
+		return x.Paused
 	}
 	return false
 }
@@ -1145,7 +1172,7 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc5\x03\n" +
 	"\vDrainStatus\x12\x16\n" +
 	"\x06bookie\x18\x01 \x01(\tR\x06bookie\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -1159,7 +1186,10 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1a\n" +
 	"\bmeasured\x18\n" +
 	" \x01(\bR\bmeasured\x12\x18\n" +
-	"\astalled\x18\v \x01(\bR\astalled\"_\n" +
+	"\astalled\x18\v \x01(\bR\astalled\x12!\n" +
+	"\fstored_bytes\x18\f \x01(\x04R\vstoredBytes\x12#\n" +
+	"\rmissing_bytes\x18\r \x01(\x04R\fmissingBytes\x12\x16\n" +
+	"\x06paused\x18\x0e \x01(\bR\x06paused\"_\n" +
 	"\x0fHandlerFailures\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +

@@ -32,7 +32,7 @@ pub(super) async fn held(engine: &Engine, ledger: LedgerId) -> Held {
     }
 }
 
-/// Recovery adds of the very bytes (R12); durable when the answer is Ok.
+/// Recovery adds of the very bytes (R12), packed if they are small; durable when the answer is Ok.
 ///
 /// A lane without room takes none of them: what is kept for fences, deletions and the recovery of open ledgers is not for
 /// copies, which can wait. A bookie that used it up for copies could not rewrite its segments after a deletion, and would
@@ -44,8 +44,8 @@ pub(super) async fn add(core: &Core, serving: &Serving, entries: &[Entry]) -> Ve
     let mut answers = vec![AddAnswer::Unknown(Unknown::Undecided); entries.len()];
     let mut left: Vec<usize> = (0..entries.len()).collect();
     for _ in 0..ADD_TRIES {
-        let bytes = left.iter().map(|i| entries[*i].bytes().clone()).collect();
-        let codes = service::recovery_add(core, serving, bytes).await;
+        let copies = left.iter().map(|i| entries[*i].clone()).collect();
+        let codes = service::add_copies(core, serving, copies).await;
         let mut again = Vec::new();
         for (i, code) in left.into_iter().zip(codes) {
             answers[i] = match code {

@@ -79,6 +79,9 @@ pub(crate) fn drain(d: tidemill_proto::meta::DrainStatus) -> v1::DrainStatus {
         bytes_per_second: d.bytes_per_second,
         measured: d.measured,
         stalled: d.stalled,
+        stored_bytes: d.stored_bytes,
+        missing_bytes: d.missing_bytes,
+        paused: d.paused,
     }
 }
 

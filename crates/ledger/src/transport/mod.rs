@@ -97,6 +97,8 @@ pub struct StoredLedger {
     pub last_entry: EntryId,
     /// The number of intact entries.
     pub entries: u64,
+    /// What they take on its disk. An older bookie reports 0.
+    pub stored_bytes: u64,
 }
 
 /// The space on the file systems of a bookie's data directories, and the damage found there.

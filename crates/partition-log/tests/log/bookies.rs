@@ -331,6 +331,7 @@ impl Transport for Network {
             lac: l.lac.unwrap_or(EntryId::NONE),
             last_entry: l.entries.keys().next_back().copied().unwrap_or(EntryId::NONE),
             entries: l.entries.len() as u64,
+            stored_bytes: 0,
         };
         let mut page: Vec<_> =
             b.ledgers.lock().iter().map(stored).filter(|s| Some(s.ledger) > after).collect();

@@ -11,10 +11,11 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemill_runtime::io::Disk;
-use tidemill_types::{ClusterId, EntryId, EntryRange, Incarnation, LanePosition, LedgerId};
+use tidemill_types::{ClusterId, Entry, EntryId, EntryRange, Incarnation, LanePosition, LedgerId};
 
 use crate::{
     accept::accept,
+    accept_copies::accept_copies,
     acks::Acks,
     boot::{self, Boot},
     collect,
@@ -137,6 +138,12 @@ impl Engine {
             accept(&self.shared, a.entry, a.kind, ack, &mut acks);
         }
         acks.send();
+    }
+
+    /// Adds entries as recovery adds, and packs small ones first if that is allowed. `sink` gets each outcome with the entry's index.
+    /// Packing takes CPU, so call it from a thread that may block.
+    pub fn add_copies(&self, entries: &[Entry], sink: &Arc<dyn AckSink>) {
+        accept_copies(&self.shared, entries, sink);
     }
 
     /// Whether the quorum must be asked before a plain add to this ledger (R27).
@@ -280,6 +287,12 @@ impl Engine {
     /// From now on, rewrites pack small entries into blocks. Versions before feature level 18 cannot read those.
     pub fn allow_packing(&self) {
         self.shared.may_pack.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [`Self::allow_packing`] was called.
+    #[must_use]
+    pub fn packs(&self) -> bool {
+        self.shared.packs()
     }
 
     /// The index of the data directory that stores a ledger, if it is held.

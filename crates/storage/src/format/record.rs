@@ -6,7 +6,7 @@
 //! | 3 fence | ledger (8) |
 //! | 4 explicit LAC | ledger (8), LAC (8) |
 //! | 5 collect | ledger (8), bound (4): what lies in segments of lower numbers is deleted, and what lies before in this segment |
-//! | 6 block | packed entries; only in rewritten segments |
+//! | 6 block | packed entries, written by a rewrite or by a repair |
 
 use tidemill_types::{
     EntryHeader, EntryId, LedgerId,

@@ -27,6 +27,14 @@ impl Core {
                 drop(state);
                 acks.push(ack, add);
             }
+            Op::Block { ledger, block, acks: waiting } => {
+                let mut state = ledger.state.lock();
+                for (entry, ack) in (block.contents().first.0..).zip(waiting) {
+                    state.settle(entry);
+                    acks.push(ack, add.clone());
+                }
+                state.trim();
+            }
             Op::Again { ack, .. } => acks.push(ack, AddOutcome::Unknown(UnknownReason::NotWritten)),
             Op::Fence { ledger, done } => {
                 // The fence stays set in memory; the next request tries to write it again.

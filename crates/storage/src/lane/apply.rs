@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tidemill_types::block::BlockContents;
+
 use super::{core::Core, group::Placed, queue::Op};
 use crate::{
     acks::Acks,
@@ -31,6 +33,12 @@ impl Core {
                     let row = ActiveRow { entry, place: place_of(bytes.len()), lac, bytes: None };
                     self.index_add(shared, &ledger, row, bytes);
                     acks.push(ack, AddOutcome::Ok);
+                }
+                Op::Block { ledger, block, acks: waiting } => {
+                    self.index_block(shared, &ledger, *block.contents(), place_of(block.bytes().len()));
+                    for ack in waiting {
+                        acks.push(ack, AddOutcome::Ok);
+                    }
                 }
                 Op::Again { ledger, entry, ack } => {
                     let there = match ledger.state.lock().locate(entry) {
@@ -102,6 +110,26 @@ impl Core {
         self.recent.push(ledger, entry, len, shared.config.recent_bytes);
     }
 
+    fn index_block(&mut self, shared: &Shared, ledger: &Arc<Ledger>, contents: BlockContents, place: Place) {
+        let Some(active) = &mut self.active else { return };
+        active.rows += u64::from(contents.entries);
+        active.segment.add_live(place.len.into(), contents.entries.into());
+        add(&shared.counters.payload_bytes, place.len.into());
+        add(&shared.counters.entries, contents.entries.into());
+        add(&shared.counters.packed_entries, contents.entries.into());
+        let entries = contents.first.0..=contents.last().0;
+        let mut state = ledger.state.lock();
+        for entry in entries.clone() {
+            state.index(active.segment.number, ActiveRow { entry, place, lac: contents.lac.0, bytes: None });
+            state.settle(entry);
+        }
+        drop(state);
+        for entry in entries {
+            shared.damage.healed(ledger.id, entry);
+        }
+        self.touched.entry(ledger.id).or_insert_with(|| Arc::clone(ledger));
+    }
+
     /// The delete is durable: forget the ledger (R20). Answers what waited for it.
     fn collected(
         &mut self,
@@ -126,7 +154,7 @@ impl Core {
         let mut parked = Vec::new();
         if let Some(mut a) = active {
             if let Some(open) = &self.active {
-                let bytes: i64 = a.rows.iter().map(|r| i64::from(r.place.len)).sum();
+                let bytes = i64::try_from(a.bytes()).unwrap_or(0);
                 open.segment.add_live(-bytes, -i64::try_from(a.rows.len()).unwrap_or(0));
             }
             parked.append(&mut a.parked);

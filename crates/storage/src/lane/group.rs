@@ -73,7 +73,7 @@ impl Core {
     /// The lane's state stops recovery adds only when the space is next checked. A burst must not use up the reserve before that,
     /// because a bookie that cannot write a deletion stays full.
     fn refuse_excess_recovery_adds(&mut self, shared: &Shared, ops: &mut Vec<Op>) {
-        let is_recovery = |op: &Op| matches!(op, Op::Add { kind: AddKind::Recovery, .. });
+        let is_recovery = |op: &Op| matches!(op, Op::Add { kind: AddKind::Recovery, .. } | Op::Block { .. });
         let bytes: u64 = ops.iter().filter(|op| is_recovery(op)).map(|op| op.weight() as u64).sum();
         let mut room = self.recovery_room(shared);
         if bytes <= room || self.room_for_segment(shared, Need::Urgent) {
@@ -87,7 +87,7 @@ impl Core {
     /// Whether there is a segment for the records of these operations.
     fn find_room(&mut self, shared: &Shared, ops: &[Op], need: Need) -> Result<bool, Poison> {
         let bytes: usize = ops.iter().map(Op::weight).sum();
-        match self.make_room(shared, bytes as u64, ops.len() as u64, need) {
+        match self.make_room(shared, bytes as u64, ops.iter().map(Op::rows).sum(), need) {
             Ok(()) => Ok(true),
             Err(RollError::Stalled) => Ok(false),
             Err(RollError::Fatal(p)) => Err(p),
@@ -105,7 +105,7 @@ impl Core {
 
     fn has_record(op: &Op) -> bool {
         match op {
-            Op::Add { .. } | Op::Lac { .. } | Op::Collect { .. } => true,
+            Op::Add { .. } | Op::Block { .. } | Op::Lac { .. } | Op::Collect { .. } => true,
             Op::Fence { ledger, .. } => !ledger.state.lock().fence_durable,
             Op::Again { .. } => false,
         }
@@ -118,6 +118,7 @@ impl Core {
             let mut deletion = None;
             let at = match &op {
                 Op::Add { bytes, kind, .. } => Some(self.builder.push_entry(record_kind(*kind), bytes)),
+                Op::Block { block, .. } => Some(self.builder.push_entry(record::PACKED, block.bytes())),
                 Op::Fence { ledger, .. } if Self::has_record(&op) => {
                     Some(self.builder.push(|b| record::put_fence(b, ledger.id)))
                 }

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use tidemill_types::EntryId;
+use tidemill_types::{EntryId, block::Block};
 
 use crate::{
     ledger::Ledger,
@@ -26,6 +26,12 @@ pub(crate) enum Op {
         bytes: Bytes,
         kind: AddKind,
         ack: AckTo,
+    },
+    /// Recovery adds of consecutive entries, packed. There is one ack for each, in their order.
+    Block {
+        ledger: Arc<Ledger>,
+        block: Box<Block>,
+        acks: Vec<AckTo>,
     },
     /// The same bytes as an add that was accepted before: answered when that one is settled.
     Again {
@@ -53,8 +59,14 @@ impl Op {
     pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Add { bytes, .. } => bytes.len() + SMALL,
+            Self::Block { block, .. } => block.bytes().len() + SMALL,
             _ => SMALL,
         }
+    }
+
+    /// The most rows that it adds to the index.
+    pub(crate) fn rows(&self) -> u64 {
+        if let Self::Block { block, .. } = self { block.contents().entries.into() } else { 1 }
     }
 }
 
@@ -108,7 +120,7 @@ impl Queue {
             return Err((Refused::Stopped, op));
         }
         let weight = op.weight();
-        if matches!(op, Op::Add { .. }) && q.bytes + weight > self.max_bytes {
+        if matches!(op, Op::Add { .. } | Op::Block { .. }) && q.bytes + weight > self.max_bytes {
             return Err((Refused::Full, op));
         }
         q.bytes += weight;

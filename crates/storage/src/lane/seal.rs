@@ -104,6 +104,10 @@ impl Core {
         Self::count_written(shared, tail.bytes.len() as u64);
         self.mark_sealed(shared, &segment, also)?;
         segment.len.store(len, Ordering::Relaxed);
+        // Deletions subtract the runs from now on. They count a block twice if a replaced entry splits it, and with too few live
+        // bytes the segment would be removed.
+        segment.live.store(built.runs.iter().map(|run| i64::from(run.bytes)).sum(), Ordering::Relaxed);
+        segment.live_entries.store(built.rows.into(), Ordering::Relaxed);
         // The extents may be used from here on, so the footer comes first.
         segment.set_sealed(tail.footer);
         self.move_rows(&segment, &built);

@@ -73,7 +73,9 @@ impl Runs {
     /// Adds the places of one ledger's entries, in the order of their IDs.
     fn add_ledger(&mut self, places: impl Iterator<Item = Place>) {
         let (mut own, mut gaps, mut end) = (0, 0, 0_u64);
-        for (from, to) in places.map(bounds) {
+        let mut previous = None;
+        // The entries of a block share its place.
+        for (from, to) in places.filter(|place| previous.replace(*place) != Some(*place)).map(bounds) {
             match from.checked_sub(end) {
                 Some(gap) if gap <= MAX_GAP && 2 * (gaps + gap) <= own => gaps += gap,
                 _ => {

@@ -15,7 +15,7 @@ use tidemill_runtime::io::{CrashPlan, Disk};
 use tidemill_storage::*;
 use tidemill_types::{Entry, EntryId, LedgerId};
 
-use crate::common::*;
+use crate::{common::*, copies::copy};
 
 const DISK: u64 = 8 << 20;
 const SEGMENT: u64 = 512 << 10;
@@ -111,6 +111,25 @@ impl World {
         let sizes: Vec<_> = (0..count).map(|_| [200, 900, 6_000, 12_000][self.below(4) as usize]).collect();
         let ids = self.open(&sizes);
         self.write(&ids, rounds, kind);
+    }
+
+    /// Receives a ledger as the target of a repair, which stops when the disk is full.
+    fn copy_some(&mut self) {
+        let value_bytes = [200, 900, 6_000][self.below(3) as usize];
+        let id = self.open(&[value_bytes])[0];
+        for _ in 0..=self.below(8) {
+            if self.lane().space != SpaceState::ReadWrite {
+                return;
+            }
+            let ledger = self.ledgers.get_mut(&id).unwrap();
+            let piece: Vec<_> =
+                (0..100_000 / value_bytes).map(|_| ledger.log.record(&vec![1; value_bytes])).collect();
+            self.bench.clock.advance(Duration::from_secs(1));
+            if copy(&self.engine, &piece).iter().any(|outcome| *outcome != Some(AddOutcome::Ok)) {
+                return;
+            }
+            ledger.entries.extend(piece);
+        }
     }
 
     fn delete(&mut self, id: u64) {
@@ -224,7 +243,8 @@ fn once_the_cleaner_rests_the_files_are_within_the_goal() {
             let mut goals = Vec::new();
             for _ in 0..30 {
                 match world.below(12) {
-                    0..3 => world.write_some(20, AddKind::Normal),
+                    0 | 1 => world.write_some(20, AddKind::Normal),
+                    2 => world.copy_some(),
                     3 => world.write_some(u64::MAX, AddKind::Normal),
                     4 => world.write_some(u64::MAX, AddKind::Essential),
                     5 | 6 => world.delete_some(),

@@ -4,6 +4,7 @@
 
 mod cleaner;
 mod common;
+mod copies;
 mod corpus;
 mod corruption;
 mod crash_matrix;

@@ -70,14 +70,14 @@ fn assert_ranges(engine: &Engine, entries: &[Entry], max_bytes: usize, mode: Rea
     }
 }
 
-fn assert_all(engine: &Engine, ledgers: &[Vec<Entry>]) {
+pub(crate) fn assert_all(engine: &Engine, ledgers: &[Vec<Entry>]) {
     for entries in ledgers {
         assert_ranges(engine, entries, 1 << 20, ReadMode::Full);
     }
 }
 
 /// The file, the offset and the header of the block that has this entry.
-fn block_of(bench: &Bench, ledger: u64, entry: i64) -> (PathBuf, u64, BlockHeader) {
+pub(crate) fn block_of(bench: &Bench, ledger: u64, entry: i64) -> (PathBuf, u64, BlockHeader) {
     let search = |(path, bytes): (PathBuf, Vec<u8>)| {
         let header =
             |at: usize| BlockHeader::parse(&bytes[at..]).map(|header| (path.clone(), at as u64, header));

@@ -17,6 +17,7 @@ use super::{
     loads::Loads,
     moves::{MAX_MOVES, MAX_MOVES_PER_BOOKIE},
     pass::{Memory, Pass, start},
+    sizes::Sizes,
     stored::Stored,
 };
 
@@ -63,13 +64,20 @@ enum Phase {
 
 impl Balance {
     /// Forgets the moves that have ended, and takes the others off their sources' loads.
-    pub(super) fn see(&mut self, state: &State, loads: &mut Loads, rest: Duration, now: Duration) {
+    pub(super) fn see(
+        &mut self,
+        state: &State,
+        sizes: &Sizes,
+        loads: &mut Loads,
+        rest: Duration,
+        now: Duration,
+    ) {
         self.failed.retain(|_, until| *until > now);
         self.phases.retain(|_, phase| !matches!(*phase, Phase::Resting(until) if until <= now));
         for (id, running) in std::mem::take(&mut self.moves) {
             let Some(ledger) = state.ledger(id) else { continue };
             if ledger.repair.as_ref().is_some_and(|repair| repair.target == running.target) {
-                loads.release(running.source, ledger.length.unwrap_or(0));
+                loads.release(running.source, sizes.of_replica(ledger, running.source));
                 self.moves.insert(id, running);
             } else if ledger.names(running.source) {
                 self.failed.insert(id, now + RETRY_AFTER);
@@ -112,7 +120,7 @@ impl Memory {
             {
                 *busy.entry(target.id).or_default() += 1;
                 self.loads.assign(stored, target.id);
-                self.loads.release(source, stored.ledger.length.unwrap_or(0));
+                self.loads.release(source, self.sizes.of_replica(stored.ledger, source));
                 self.balance
                     .moves
                     .insert(stored.ledger.id, Move { source, target: target.id, group: group.clone() });
@@ -184,7 +192,8 @@ impl Memory {
                 let fits = |stored: &&Stored<'a>| {
                     let ledger = stored.ledger;
                     ledger.names(source.id)
-                        && self.improves(source, target, ledger.length.unwrap_or(0) as f64)
+                        && self.loads.has_room(**stored, target.id)
+                        && self.improves(**stored, source.id, target.id)
                         && !self.balance.moves.contains_key(&ledger.id)
                         && !self.balance.failed.contains_key(&ledger.id)
                         && self.may_move(ledger, now)
@@ -198,12 +207,17 @@ impl Memory {
         None
     }
 
-    fn improves(&self, source: &BookieInfo, target: &BookieInfo, bytes: f64) -> bool {
+    fn improves(&self, stored: Stored<'_>, source: BookieId, target: BookieId) -> bool {
+        let freed = self.sizes.of_replica(stored.ledger, source) as f64;
+        let taken = self.loads.copy_bytes(stored, target) as f64;
         // The disks also hold open ledgers, data that will expire soon, and garbage.
-        let free = |b: &BookieInfo, change: f64| (b.free_bytes as f64 + change) / self.total_bytes(b.id);
-        bytes > 0.0
-            && self.loads.lasting_share(target.id, bytes) <= self.loads.lasting_share(source.id, -bytes)
-            && free(target, -bytes) >= AMPLE_SPACE.min(free(source, 0.0) - SPACE_TOLERANCE)
+        let free = |bookie: BookieId, change: f64| {
+            (self.capacities.get(&bookie).map_or(0.0, |c| c.free_bytes as f64) + change)
+                / self.total_bytes(bookie)
+        };
+        freed > 0.0
+            && self.loads.lasting_share(target, taken) <= self.loads.lasting_share(source, -freed)
+            && free(target, -taken) >= AMPLE_SPACE.min(free(source, 0.0) - SPACE_TOLERANCE)
     }
 
     fn share(&self, bookie: BookieId) -> f64 {
@@ -211,6 +225,6 @@ impl Memory {
     }
 
     fn total_bytes(&self, bookie: BookieId) -> f64 {
-        self.capacities.get(&bookie).map_or(0.0, |report| report.total_bytes as f64)
+        self.capacities.get(&bookie).map_or(0.0, |capacity| capacity.report.total_bytes as f64)
     }
 }

@@ -4,10 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_ledger::BookieTable;
 use tidemill_metadata::State;
-use tidemill_proto::meta::{CapacityReport, DrainStatus};
+use tidemill_proto::meta::DrainStatus;
 use tidemill_types::{BookieId, BookieState, LedgerRecord};
 
-use super::loads::{Load, Loads, members};
+use super::{
+    loads::{Load, Loads, members},
+    room::missing_bytes,
+    sizes::Sizes,
+};
+use crate::lead::placement::Capacity;
 
 /// The copy rate until a bookie has measured one, in bytes per second. The smallest network volumes of the clouds are a little faster.
 const ASSUMED_RATE: u64 = 100 << 20;
@@ -78,10 +83,11 @@ impl Drains {
         state: &State,
         table: &BookieTable,
         loads: &Loads,
-        reports: &BTreeMap<BookieId, CapacityReport>,
+        sizes: &Sizes,
+        reports: &BTreeMap<BookieId, Capacity>,
         now: Duration,
     ) -> Vec<DrainStatus> {
-        let fastest = reports.values().map(|report| report.copy_bytes_per_second).max().unwrap_or(0);
+        let fastest = reports.values().map(|c| c.report.copy_bytes_per_second).max().unwrap_or(0);
         let rate_to = |bookie: BookieId| receiving_rate(reports.get(&bookie), fastest);
         // The bookie that will receive a drain may not exist yet, so it is taken to be like the slowest one of the zone.
         let mut zones: BTreeMap<&str, Rate> = BTreeMap::new();
@@ -102,8 +108,17 @@ impl Drains {
                 .or_else(|| zones.get(bookie.zone.as_str()).copied())
                 .unwrap_or_else(|| rate_to(bookie.id));
             let drain = self.running.get(&bookie.id);
-            let remaining_bytes =
-                load.to_copy.saturating_add(self.open_bytes.get(&bookie.id).copied().unwrap_or(0));
+            let open_bytes = self.open_bytes.get(&bookie.id).copied().unwrap_or(0);
+            let remaining_bytes = load.to_copy.saturating_add(open_bytes);
+            let stored_bytes = if sizes.has_listing(bookie.id) {
+                load.stored_to_copy
+            } else {
+                // These are lengths, which can be far more than its disks hold.
+                let used = reports.get(&bookie.id).map(|c| c.report.total_bytes.saturating_sub(c.free_bytes));
+                load.stored_to_copy.saturating_add(open_bytes).min(used.unwrap_or(u64::MAX))
+            };
+            let missing_bytes = missing_bytes(table, loads, bookie, stored_bytes);
+            let lacks_room = load.waits_for_room || missing_bytes > 0;
             all.push(DrainStatus {
                 bookie: bookie.id.0.as_bytes().to_vec(),
                 name: member.name.clone(),
@@ -116,6 +131,9 @@ impl Drains {
                 bytes_per_second: rate.bytes,
                 measured: rate.is_measured,
                 stalled: drain.is_some_and(|drain| drain.is_stalled(load, rate, now)),
+                stored_bytes,
+                missing_bytes,
+                paused: drain.is_some() && lacks_room && load.receivers.is_empty(),
             });
         }
         all
@@ -137,8 +155,9 @@ impl Rate {
 }
 
 /// The bookie's own measurement, or else the `fastest` of the others, within its limit. It is above 0.
-fn receiving_rate(report: Option<&CapacityReport>, fastest: u64) -> Rate {
-    let (own, limit) = report.map_or((0, 0), |r| (r.copy_bytes_per_second, r.copy_limit_bytes_per_second));
+fn receiving_rate(capacity: Option<&Capacity>, fastest: u64) -> Rate {
+    let (own, limit) =
+        capacity.map_or((0, 0), |c| (c.report.copy_bytes_per_second, c.report.copy_limit_bytes_per_second));
     let measured = [own, fastest].into_iter().find(|rate| *rate > 0);
     let bytes = measured.unwrap_or(ASSUMED_RATE);
     Rate { bytes: if limit > 0 { bytes.min(limit) } else { bytes }, is_measured: measured.is_some() }

@@ -8,6 +8,7 @@ use tidemill_types::{BookieId, FragmentSeq, LedgerId, LedgerRecord, LedgerState,
 use super::{
     compare::Compared,
     pass::{Memory, lost, members, start},
+    sizes::Size,
 };
 
 /// A comparison that could not be made is tried again after.
@@ -32,6 +33,13 @@ pub(super) enum Finding {
         /// What was seen.
         compared: Compared,
     },
+    /// A bookie was asked for the sizes of its ledgers.
+    Listed {
+        /// The bookie.
+        bookie: BookieId,
+        /// `None` if it did not respond.
+        sizes: Option<Vec<Size>>,
+    },
     /// A recovery ended.
     Recovered {
         /// The ledger.
@@ -51,6 +59,10 @@ impl Memory {
                 self.looked(&record, if whole { verdict } else { Verdict::Unknown }, table, now)
             }
             Finding::Compared { record, compared } => self.compared(&record, &compared, table, now),
+            Finding::Listed { bookie, sizes } => {
+                self.sizes.listed(bookie, sizes);
+                None
+            }
             Finding::Recovered { ledger, done } => {
                 let seq = self.recovering.remove(&ledger).unwrap_or(FragmentSeq(0));
                 match done {

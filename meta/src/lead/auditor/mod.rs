@@ -12,6 +12,7 @@ mod crowding;
 mod divergence;
 mod drains;
 mod findings;
+mod listing;
 mod loads;
 mod lost;
 mod moves;
@@ -19,7 +20,9 @@ mod pass;
 mod progress;
 mod recover;
 mod replacements;
+mod room;
 mod run;
+mod sizes;
 mod stored;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use tidemill_ledger::{BookieTable, core::repair::move_target};
 use tidemill_types::{BookieId, BookieState, Incarnation, LedgerId, LedgerRecord};
 
-use super::pass::{Memory, Pass, start};
+use super::{
+    pass::{Memory, Pass, start},
+    stored::Stored,
+};
 
 /// Moves in progress in the cluster, and to one bookie. The bookie also limits the bytes per second.
 pub(super) const MAX_MOVES: usize = 32;
@@ -53,14 +56,16 @@ impl Memory {
     /// Starts moves for some of `ledgers`, which need no repair and are in order of ID. `busy` counts the repairs by target.
     pub(super) fn start_moves(
         &mut self,
-        ledgers: &[&LedgerRecord],
+        ledgers: &[Stored<'_>],
         busy: &mut BTreeMap<BookieId, usize>,
         now: Duration,
         pass: &mut Pass,
     ) {
         let per_bookie = self.settings.per_bookie.min(MAX_MOVES_PER_BOOKIE);
-        let (searched, next) = ledgers.split_at(ledgers.partition_point(|l| Some(l.id) <= self.moves.cursor));
-        for ledger in next.iter().chain(searched).take(MAX_SEARCHES) {
+        let (searched, next) =
+            ledgers.split_at(ledgers.partition_point(|s| Some(s.ledger.id) <= self.moves.cursor));
+        for &stored in next.iter().chain(searched).take(MAX_SEARCHES) {
+            let ledger = stored.ledger;
             if busy.values().sum::<usize>() >= MAX_MOVES {
                 return;
             }
@@ -68,10 +73,14 @@ impl Memory {
             if !self.may_move(ledger, now) {
                 continue;
             }
-            let has_room =
-                |bookie| self.is_steady(bookie, now) && busy.get(&bookie).is_none_or(|n| *n < per_bookie);
+            let has_room = |bookie| {
+                self.is_steady(bookie, now)
+                    && busy.get(&bookie).is_none_or(|n| *n < per_bookie)
+                    && self.loads.has_room(stored, bookie)
+            };
             if let Some(target) = move_target(ledger, &pass.table, has_room) {
                 *busy.entry(target.id).or_default() += 1;
+                self.loads.assign(stored, target.id);
                 self.pause(ledger.id, ledger.fragment_seq, Some(target.id), now);
                 pass.commands.push(start(ledger, target.id, target.limbo_count));
             }

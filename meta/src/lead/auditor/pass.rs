@@ -1,6 +1,7 @@
 //! One look at the whole state: what is to be done now. Pure.
 
 use std::{
+    cell::Cell,
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
     time::Duration,
@@ -11,7 +12,7 @@ use tidemill_ledger::{
     core::repair::{Copies, Job, Needs, job, needs, needs_among},
 };
 use tidemill_metadata::State;
-use tidemill_proto::meta::{CapacityReport, PlacementStatus, RepairStatus};
+use tidemill_proto::meta::{PlacementStatus, RepairStatus};
 use tidemill_types::{
     BookieId, BookieState, EntryId, FragmentSeq, LedgerId, LedgerRecord, LedgerState, NODES_LEVEL, Offset,
     Repair, Version,
@@ -27,9 +28,11 @@ use super::{
     moves::Moves,
     progress::Progress,
     replacements::Replacements,
+    room::Arrivals,
+    sizes::Sizes,
     stored::{Stored, by_urgency},
 };
-use crate::lead::warnings::Holders;
+use crate::lead::{placement::Capacity, warnings::Holders};
 
 /// Commands of one pass; the rest waits for the next one.
 const COMMANDS: usize = 256;
@@ -75,7 +78,9 @@ pub(super) struct Memory {
     pub(super) balance: Balance,
     pub(super) drains: Drains,
     /// What the bookies last reported.
-    pub(super) capacities: BTreeMap<BookieId, CapacityReport>,
+    pub(super) capacities: BTreeMap<BookieId, Capacity>,
+    pub(super) sizes: Sizes,
+    arrivals: Arrivals,
     /// Those of the current pass.
     pub(super) loads: Loads,
     /// The table of the current pass in which the bookies that have just left count as live. A drain waits for them, because it would
@@ -123,6 +128,8 @@ pub(super) struct Pass {
     pub(super) commands: Vec<Command>,
     pub(super) looks: Vec<LedgerRecord>,
     pub(super) compares: Vec<LedgerRecord>,
+    /// The bookies to ask for the sizes of their ledgers.
+    pub(super) listings: Vec<BookieId>,
     pub(super) recoveries: Vec<(LedgerId, Offset)>,
     pub(super) table: Arc<BookieTable>,
     pub(super) report: RepairStatus,
@@ -155,9 +162,12 @@ impl Memory {
             *busy.entry(r.target).or_default() += 1;
         }
         let waits = std::mem::take(&mut self.waits);
-        let ledgers = by_urgency(state, &table);
-        self.loads = Loads::new(&table, &ledgers, &self.capacities);
-        self.balance.see(state, &mut self.loads, self.settings.grace, now);
+        let ledgers = by_urgency(state, &table, &self.sizes);
+        self.loads = Loads::new(&table, &ledgers, &self.sizes, &self.capacities);
+        self.arrivals.see(&table, &mut self.loads, now);
+        pass.listings =
+            self.sizes.start_listings(&table, &self.loads, &self.capacities, &self.drains.open_bytes, now);
+        self.balance.see(state, &self.sizes, &mut self.loads, self.settings.grace, now);
         self.drains.see(&table, &self.loads, now);
         let returning = self.away.within(self.settings.grace, now);
         self.expected = (!returning.is_empty()).then(|| BookieTable::clone(&table).with_live(&returning));
@@ -167,7 +177,7 @@ impl Memory {
             let is_whole = self.ledger(state, &table, stored, now, &waits, &mut busy, &mut pass);
             let is_movable = crowding.note(l) && l.state == LedgerState::Closed;
             if is_whole && is_movable {
-                movable.push(l);
+                movable.push(stored);
             } else if is_whole {
                 self.unpause(l.id);
             }
@@ -190,13 +200,13 @@ impl Memory {
             pass.report.in_progress > 0 || pass.commands.iter().any(|c| matches!(c, Command::StartRepair(_)));
         // Bookies of an older version would abandon a move.
         if !is_repairing && state.feature_level() >= NODES_LEVEL {
-            movable.sort_unstable_by_key(|l| l.id);
+            movable.sort_unstable_by_key(|stored| stored.ledger.id);
             self.start_moves(&movable, &mut busy, now, &mut pass);
         }
         if !is_repairing && !self.loads.is_any_draining() && state.feature_level() >= BALANCE_LEVEL {
             self.start_balancing(state, &lasting, &mut busy, now, &mut pass);
         }
-        let drains = self.drains.status(state, &table, &self.loads, &self.capacities, now);
+        let drains = self.drains.status(state, &table, &self.loads, &self.sizes, &self.capacities, now);
         pass.placement = PlacementStatus { drains, moves: self.balance.moves() };
         pass
     }
@@ -259,7 +269,18 @@ impl Memory {
         let table = replacing.as_ref().unwrap_or(table);
         let pause = self.pauses.get(&l.id).copied().filter(|p| p.seq == l.fragment_seq);
         let expected = self.expected.as_ref().filter(|_| drained_since.is_some() && replacing.is_none());
-        let mut n = self.needs(l, table, expected.unwrap_or(table), copies, pause, busy);
+        // Only a drain waits for room. A ledger that lacks a replica does not.
+        let may_wait = has_all_replicas(l, copies) && drained_since.is_some() && replacing.is_none();
+        let lacks_room = Cell::new(false);
+        let fits = |b: BookieId| {
+            let fits = !may_wait || self.loads.has_room(stored, b);
+            lacks_room.set(lacks_room.get() || !fits);
+            fits
+        };
+        let mut n = self.needs(stored, (table, expected.unwrap_or(table)), copies, pause, busy, &fits);
+        if lacks_room.get() && n.copies == Copies::Busy {
+            self.loads.wait_for_room(l);
+        }
         // The owner drops what the bucket has. It is copied only if that takes too long, as when the bucket is unreachable.
         if stored.is_offloaded && drained_since.is_some_and(|at| now.saturating_sub(at) < self.settings.grace)
         {
@@ -312,21 +333,23 @@ impl Memory {
     /// Chooses among the bookies that are live in `expected`. The more often the repair has failed, the less its placement matters.
     fn needs(
         &self,
-        l: &LedgerRecord,
-        table: &BookieTable,
-        expected: &BookieTable,
+        stored: Stored<'_>,
+        (table, expected): (&BookieTable, &BookieTable),
         copies: usize,
         pause: Option<Pause>,
         busy: &BTreeMap<BookieId, usize>,
+        fits: &dyn Fn(BookieId) -> bool,
     ) -> Needs {
-        let failed = pause.and_then(|p| p.target);
+        let (l, failed) = (stored.ledger, pause.and_then(|p| p.target));
         let room = |b: BookieId| {
             busy.get(&b).copied().unwrap_or(0) < self.settings.per_bookie
                 && table.get(b).is_some_and(|b| b.live)
+                && fits(b)
         };
         let other = |b: BookieId| room(b) && failed != Some(b);
         let mut n = needs_among(l, expected, copies, &|best, leaving| {
-            let mut receivers = self.loads.receivers(best, leaving, l.length.unwrap_or(0));
+            let fitting: Vec<BookieId> = best.iter().copied().filter(|b| fits(*b)).collect();
+            let mut receivers = self.loads.receivers(&fitting, leaving, stored.bytes);
             receivers.retain(|b| other(*b));
             receivers
         });
@@ -417,6 +440,11 @@ impl Memory {
             || gone(repair.worker)
             || table.get(repair.target).is_some_and(|b| b.limbo_count != repair.limbo_count)
     }
+}
+
+/// Whether every fragment has the members that the topic wants, and none is known to lack entries.
+fn has_all_replicas(l: &LedgerRecord, copies: usize) -> bool {
+    l.fragments.iter().all(|f| f.ensemble.len() >= copies && f.under.is_empty())
 }
 
 fn last_ensemble_is_live(l: &LedgerRecord, table: &BookieTable) -> bool {

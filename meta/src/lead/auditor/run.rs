@@ -21,6 +21,7 @@ use super::{
     access::Access,
     compare::{Compared, compare},
     findings::Finding,
+    listing::list_sizes,
     pass::{COMPARES, Memory, Pass, Settings, members},
     recover::recover,
 };
@@ -79,7 +80,8 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         // Only this is work: what follows waits for the quorum, as long as it cannot commit.
         let took = started.elapsed();
         memory = back;
-        let Pass { commands, looks, compares, recoveries, table, report, placement, holders } = pass;
+        let Pass { commands, looks, compares, listings, recoveries, table, report, placement, holders } =
+            pass;
         // Before the commands, because the target of a move asks for its source.
         node.duties.placement.publish(Some(placement));
         *node.duties.audit.lock() = Some(report);
@@ -119,6 +121,12 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
                 Finding::Compared { record: Box::new(record), compared }
             });
         }
+        for bookie in listings.into_iter().filter_map(|id| table.get(id).cloned()) {
+            let transport = transport.clone();
+            tasks.spawn(async move {
+                Finding::Listed { bookie: bookie.id, sizes: list_sizes(&transport, cluster, &bookie).await }
+            });
+        }
         for (ledger, base) in recoveries {
             node.counters.audit_recoveries.inc();
             tracing::warn!(%ledger, "the owner did not roll a ledger in time; recovering it");
@@ -134,23 +142,24 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         let mut commands = Vec::new();
         loop {
             tokio::select! {
-                () = sleep_until(if is_idle { idle_until } else { next }) => break,
-                _ = changes.changed(), if is_idle => is_idle = false,
-                Some(found) = tasks.join_next() => match found {
-                    Ok(found) => {
-                        is_idle &= matches!(found, Finding::Compared { compared: Compared::Same { .. }, .. });
-                        count(node, &found);
-                        commands.extend(memory.found(found, &table, begin.elapsed()));
-                    }
-                    Err(error) => {
-                        tracing::error!(%error, "a task of the auditor failed");
-                        tasks.shutdown().await;
-                        memory.looking.clear();
-                        memory.comparing.clear();
-                        memory.recovering.clear();
-                    }
-                },
-            }
+                            () = sleep_until(if is_idle { idle_until } else { next }) => break,
+                            _ = changes.changed(), if is_idle => is_idle = false,
+                            Some(found) = tasks.join_next() => match found {
+                                Ok(found) => {
+                                    is_idle &= matches!(found, Finding::Compared { compared: Compared::Same { .. }, .. });
+                                    count(node, &found);
+                                    commands.extend(memory.found(found, &table, begin.elapsed()));
+                                }
+                                Err(error) => {
+                                    tracing::error!(%error, "a task of the auditor failed");
+                                    tasks.shutdown().await;
+                                    memory.looking.clear();
+                                    memory.comparing.clear();
+                                    memory.recovering.clear();
+            memory.sizes.cancel_listings();
+                                }
+                            },
+                        }
         }
         propose(node, term, commands).await;
     }

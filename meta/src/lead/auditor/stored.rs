@@ -8,6 +8,8 @@ use tidemill_partition_log::tier::{LocalTime, Policy, TierConfig};
 use tidemill_runtime::defaults;
 use tidemill_types::{BookieState, LedgerRecord, TopicConfig};
 
+use super::sizes::Sizes;
+
 /// Data that leaves the bookies within this time is not worth moving.
 const SOON: Duration = Duration::from_hours(1);
 
@@ -15,6 +17,8 @@ const SOON: Duration = Duration::from_hours(1);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stored<'a> {
     pub(super) ledger: &'a LedgerRecord,
+    /// What its largest replica takes on a disk.
+    pub(super) bytes: u64,
     /// The bucket has it, and its owner drops it from a draining bookie.
     pub(super) is_offloaded: bool,
     /// It is expected to stay on the bookies for more than [`SOON`].
@@ -22,10 +26,11 @@ pub(super) struct Stored<'a> {
 }
 
 /// Those with the fewest safe replicas come first, and those that the bucket has come last. Equal ones are in order of ID.
-pub(super) fn by_urgency<'a>(state: &'a State, table: &BookieTable) -> Vec<Stored<'a>> {
+pub(super) fn by_urgency<'a>(state: &'a State, table: &BookieTable, sizes: &Sizes) -> Vec<Stored<'a>> {
     let tiers = TierConfig::default();
     let stored = state.ledgers().filter(|l| !l.is_tier_only());
-    let mut all: Vec<_> = stored.map(|ledger| classify(state, ledger, &tiers)).collect();
+    let mut all: Vec<_> =
+        stored.map(|ledger| classify(state, ledger, sizes.of_ledger(ledger), &tiers)).collect();
     all.sort_by_cached_key(|stored| (stored.is_offloaded, replicas(stored.ledger, table)));
     all
 }
@@ -42,9 +47,9 @@ fn replicas(ledger: &LedgerRecord, table: &BookieTable) -> (usize, usize) {
 }
 
 /// The quorum does not know the brokers' settings, so it assumes their defaults.
-fn classify<'a>(state: &State, ledger: &'a LedgerRecord, tiers: &TierConfig) -> Stored<'a> {
+fn classify<'a>(state: &State, ledger: &'a LedgerRecord, bytes: u64, tiers: &TierConfig) -> Stored<'a> {
     let Some(topic) = state.topic(ledger.partition.topic).filter(|topic| !topic.deleting) else {
-        return Stored { ledger, is_offloaded: false, lasts: false };
+        return Stored { ledger, bytes, is_offloaded: false, lasts: false };
     };
     let soon_ms = state.wall_ms().saturating_add(millis(SOON));
     let is_retained =
@@ -57,7 +62,7 @@ fn classify<'a>(state: &State, ledger: &'a LedgerRecord, tiers: &TierConfig) -> 
         policy.local_bytes.is_none()
             && matches!(policy.local_time, LocalTime::AfterAppend(ms) if segment.last_append_ms.saturating_add(ms) > soon_ms)
     });
-    Stored { ledger, is_offloaded: dropped.is_some(), lasts: is_retained && stays_local }
+    Stored { ledger, bytes, is_offloaded: dropped.is_some(), lasts: is_retained && stays_local }
 }
 
 fn retention_ms(topic: &TopicConfig) -> Option<i64> {

@@ -157,6 +157,7 @@ fn listed(page: &ListLedgersResponse, after: u64) -> Result<Vec<StoredLedger>, U
         lac: EntryId(held.lac),
         last_entry: EntryId(held.last_entry),
         entries: held.entries,
+        stored_bytes: held.stored_bytes,
     });
     Ok(stored.collect())
 }

@@ -1,17 +1,16 @@
 //! Balancing the bookies of a zone.
 
-use tidemill_proto::meta::CapacityReport;
 use tidemill_types::{
     BookieState, LedgerId, MemberId,
     meta::{Command, ControlAction, ControlCommand, RepairOutcome},
 };
 use uuid::Uuid;
 
-use super::{Cluster, Memory, all, id, memory, s};
+use super::{Cluster, Memory, all, disks, id, memory, s};
 use crate::lead::auditor::balance::BALANCE_LEVEL;
 
 /// Bookies 1 and 4 share a zone, and have this many ledgers of this size. Bookie 5 is alone in a zone, and empty.
-fn cluster(ledgers: [usize; 2], mib: u64) -> (Cluster, Memory) {
+pub(super) fn cluster(ledgers: [usize; 2], mib: u64) -> (Cluster, Memory) {
     let (mut c, mut m) = (Cluster::in_zones("abcad"), memory());
     for (first, count) in [1, 4].into_iter().zip(ledgers) {
         for _ in 0..count {
@@ -24,12 +23,8 @@ fn cluster(ledgers: [usize; 2], mib: u64) -> (Cluster, Memory) {
     (c, m)
 }
 
-fn disks(gib: u64) -> CapacityReport {
-    CapacityReport { total_bytes: gib << 30, ..CapacityReport::default() }
-}
-
 /// Runs for some minutes, finishing every move. Returns their number.
-fn settle(c: &mut Cluster, m: &mut Memory) -> usize {
+pub(super) fn settle(c: &mut Cluster, m: &mut Memory) -> usize {
     let mut count = 0;
     for now in (0..400).step_by(10) {
         for running in c.pass(m, s(now)).placement.moves {

@@ -1,19 +1,19 @@
 //! The order, the targets and the estimate of a drain.
 
-use tidemill_proto::meta::{CapacityReport, DrainStatus};
+use tidemill_proto::meta::DrainStatus;
 use tidemill_types::{BookieState, LedgerId, MemberRole, meta::RepairOutcome};
 
-use super::{Cluster, Memory, all, id, memory, s};
+use super::{Cluster, Memory, all, disks, id, memory, s};
 
 /// Finishes the repairs that are running, as replacements of bookie 1.
-fn finish_all(c: &mut Cluster) {
+pub(super) fn finish_all(c: &mut Cluster) {
     let running: Vec<LedgerId> = c.state.repairs(None).map(|l| l.id).collect();
     for ledger in running {
         c.finish(ledger, RepairOutcome::Replaced { from: id(1), fragments: all(0) });
     }
 }
 
-fn status_of_first(c: &mut Cluster, m: &mut Memory, now: u64) -> DrainStatus {
+pub(super) fn status_of_first(c: &mut Cluster, m: &mut Memory, now: u64) -> DrainStatus {
     c.pass(m, s(now)).placement.drains.remove(0)
 }
 
@@ -78,10 +78,11 @@ fn the_estimate_follows_the_receivers_and_becomes_the_progress() {
     assert_eq!(status_of_first(&mut c, &mut m, 0).remaining_ms, 5_000);
     m.drains.open_bytes.clear();
 
-    let report = |limit| CapacityReport {
-        total_bytes: 1 << 30,
-        copy_bytes_per_second: 200 << 20,
-        copy_limit_bytes_per_second: limit,
+    let report = |limit| {
+        let mut capacity = disks(1);
+        capacity.report.copy_bytes_per_second = 200 << 20;
+        capacity.report.copy_limit_bytes_per_second = limit;
+        capacity
     };
     for (limit, expected_ms) in [(0, 2_000), (10 << 20, 40_000)] {
         m.capacities.insert(id(4), report(limit));

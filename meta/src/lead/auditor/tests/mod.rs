@@ -4,11 +4,13 @@ mod balance;
 mod cluster;
 mod drains;
 mod read_only;
+mod room;
 mod spread;
 
 use std::time::Duration;
 
 use tidemill_ledger::{BookieTable, core::repair::Verdict};
+use tidemill_proto::meta::CapacityReport;
 use tidemill_types::{
     BookieState, EntryId, EntryRange, LedgerId, LedgerState, MemberId, MemberRole, PartitionId, TopicId,
     Version,
@@ -23,6 +25,7 @@ use super::{
     findings::Finding,
     pass::{Memory, Settings, members},
 };
+use crate::lead::placement::Capacity;
 
 const BROKER: u128 = 100;
 const P: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
@@ -43,6 +46,14 @@ fn memory() -> Memory {
         compare_every: s(1_000),
         balance_min_bytes: Some(8 << 20),
     })
+}
+
+/// The report of a bookie of 0.5.0 with 1 GiB free.
+fn disks(gib: u64) -> Capacity {
+    Capacity {
+        report: CapacityReport { total_bytes: gib << 30, ..CapacityReport::default() },
+        free_bytes: 1 << 30,
+    }
 }
 
 fn all(first: i64) -> Vec<EntryId> {
