@@ -148,6 +148,9 @@ fn compactions(s: &mut Samples) {
     }
     let step = CompactionStep::Merge { old: vec![LedgerId(1), LedgerId(2)], new: vec![LedgerId(300)] };
     s.command("/merge", Command::Compact(Compaction { partition: p(3), epoch: Epoch(7), step }));
+    let (old, new, id) = (vec![LedgerId(1)], vec![LedgerId(300), LedgerId(301)], uuid::Uuid::from_u128(9));
+    let step = CompactionStep::SwapOffloaded { old, new, upload: LedgerId(300), id };
+    s.command("/offloaded", Command::Compact(Compaction { partition: p(3), epoch: Epoch(7), step }));
     let cleanup = Cleanup {
         policy: CleanupPolicy::CompactAndDelete,
         min_dirty_permille: Some(250),

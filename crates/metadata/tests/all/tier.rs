@@ -133,6 +133,7 @@ pub(crate) fn samples() -> Vec<(&'static str, TierCommand)> {
         ("Tier/offloaded", step(TierStep::Offloaded(s))),
         ("Tier/drop", step(TierStep::DropLocal { ledger, id: id(1) })),
         ("Tier/empty", step(TierStep::RemoveEmpty { ledger })),
+        ("Tier/split", step(TierStep::Split { old: ledger, front: vec![s], rest: manifest(&[s], 3) })),
         ("Tier/collapse", step(TierStep::Collapse { old: l, manifest: manifest(&[s], 2), expired: vec![s] })),
         ("Tier/forget", TierCommand::Forget(vec![s.key(p(0))])),
     ]
