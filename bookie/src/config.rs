@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tidemill_runtime::defaults;
-use tidemill_types::Endpoint;
+use tidemill_types::{Endpoint, erasure::ErasureTime};
 
 use crate::error::BookieError;
 
@@ -79,6 +79,8 @@ pub struct BookieConfig {
     /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
     /// seconds. Default: 10 minutes.
     pub gc_pass_ms: u64,
+    /// Time within which deleted records are erased, in milliseconds. Default: 0, which is none.
+    pub erasure_time_ms: u64,
     /// Time between the starts of two scrubs, which verify all stored data, in milliseconds. Default: 7 days.
     pub scrub_interval_ms: u64,
     /// Rate limit for scrubbing, in bytes per second. Default: 16 MiB.
@@ -118,6 +120,7 @@ impl Default for BookieConfig {
             repair_bytes_per_second: defaults::REPAIR_BYTES_PER_SECOND,
             balance_bytes_per_second: defaults::BALANCE_BYTES_PER_SECOND,
             gc_pass_ms: u64::try_from(defaults::GC_PASS.as_millis()).unwrap_or(600_000),
+            erasure_time_ms: 0,
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),
             scrub_bytes_per_second: defaults::SCRUB_BYTES_PER_SECOND,
         }
@@ -193,6 +196,8 @@ impl BookieConfig {
         if self.rewrite_live_percent > 90 {
             return refuse("rewrite-live-percent", "expected 0 to 90".to_owned());
         }
+        ErasureTime::check_ms(self.erasure_time_ms)
+            .or_else(|why| refuse("erasure-time-ms", why.to_owned()))?;
         let entry = self.max_entry_bytes;
         if !(1 << 10..=MAX_ENTRY_CEILING).contains(&entry) {
             return refuse("max-entry-bytes", format!("expected 1024 to {MAX_ENTRY_CEILING} bytes"));
@@ -237,7 +242,11 @@ impl BookieConfig {
     /// Time between two passes of garbage collection.
     #[must_use]
     pub fn gc_pass(&self) -> Duration {
-        Duration::from_millis(self.gc_pass_ms)
+        ErasureTime::limit(self.erasure(), Duration::from_millis(self.gc_pass_ms))
+    }
+
+    pub(crate) fn erasure(&self) -> Option<ErasureTime> {
+        ErasureTime::from_ms(self.erasure_time_ms)
     }
 
     /// Time between the starts of two scrubs.
@@ -309,6 +318,7 @@ mod tests {
         assert!(refused(|c| c.advertise = Some("nonsense".into())).contains("advertise"));
         assert!(refused(|c| c.listen = "0.0.0.0:1".parse().unwrap()).contains("advertise"));
         assert!(refused(|c| c.node = "n".repeat(254)).contains("node"));
+        assert!(refused(|c| c.erasure_time_ms = 1_000).contains("erasure-time-ms"));
         assert!(refused(|c| c.gc_pass_ms = 0).contains("gc-pass-ms"));
         assert!(refused(|c| c.balance_bytes_per_second = 0).contains("balance-bytes-per-second"));
         assert!(refused(|c| c.disk_reserve_bytes = 4096).contains("disk-reserve-bytes"));

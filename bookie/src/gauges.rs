@@ -98,6 +98,16 @@ impl Collector for EngineCollector {
                 "Sealed segments that wait to be sorted by ledger",
                 engine.unsorted_segments(),
             ),
+            (
+                "erasure_time_seconds",
+                "The erasure time, or 0 without one",
+                core.config.erasure_time_ms / 1_000,
+            ),
+            (
+                "dead_bytes_age_seconds",
+                "With an erasure time, the time since the oldest ledger that is still in a segment was deleted",
+                engine.dead_bytes_age().as_secs(),
+            ),
             ("segment_bytes", "Bytes of all segments", sum(|l| l.segment_bytes)),
             (
                 "live_bytes",

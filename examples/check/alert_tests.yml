@@ -106,6 +106,27 @@ tests:
               summary: Some topics or queues are still held a day after a restore, so their limits delete nothing.
               runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
       - {alertname: TidemillRestoreHoldRemains, eval_time: 18m, exp_alerts: []}
+  - name: Erasure is overdue once a member has used its half of the time.
+    interval: 1m
+    input_series:
+      - series: tidemill_bookie_dead_bytes_age_seconds{tidemill_dev_cluster="a", member="bookie-0"}
+        values: 3000+60x50 0x5
+      - series: tidemill_bookie_erasure_time_seconds{tidemill_dev_cluster="a", member="bookie-0"}
+        values: 7200x56
+      - series: tidemill_broker_dead_bytes_age_seconds{tidemill_dev_cluster="b", member="broker-0"}
+        values: 0x56
+      - series: tidemill_broker_erasure_time_seconds{tidemill_dev_cluster="b", member="broker-0"}
+        values: 0x56
+    alert_rule_test:
+      - {alertname: TidemillErasureIsOverdue, eval_time: 35m, exp_alerts: []}
+      - alertname: TidemillErasureIsOverdue
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a}
+            exp_annotations:
+              summary: Deleted records may not be erased within the erasure time.
+              runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
+      - {alertname: TidemillErasureIsOverdue, eval_time: 54m, exp_alerts: []}
   - name: A stalled group and a queue with a failing message each alert once, until they make progress.
     interval: 1m
     input_series:

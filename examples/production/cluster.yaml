@@ -72,6 +72,8 @@ spec:
   # No client or manifest can delete a Topic's records by mistake, unless that Topic sets deletionProtection: false.
   topicDefaults:
     deletionProtection: true
+  # A week after their deletion, the bytes of records are on no bookie and in no object.
+  erasureTime: 7d
   storagePolicy:
     whenDeleted: Retain
   access:

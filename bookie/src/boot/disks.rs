@@ -53,6 +53,7 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
         rewrite_below: share(config.rewrite_live_percent),
         sort_segments: config.sort_segments,
         reuse_segments: config.reuse_segments,
+        erasure: config.erasure(),
         driver: lanes::driver(&core.lane_work),
         clock,
         on_fatal: Arc::new(move |poison| fatal.fatal(&poison.to_string())),

@@ -420,6 +420,7 @@ fn log_config(c: &BrokerConfig) -> PartitionLogConfig {
         compacted_ledger_bytes: c.compacted_ledger_bytes,
         compaction_keys_bytes: c.compaction_keys_bytes,
         compaction_bytes_per_second: c.compaction_bytes_per_second,
+        erasure: c.erasure(),
         ..PartitionLogConfig::default()
     }
 }

@@ -306,6 +306,15 @@ groups:
         annotations:
           summary: "Some topics or queues are still held a day after a restore, so their limits delete nothing."
           runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+      - alert: TidemillErasureIsOverdue
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_dead_bytes_age_seconds > tidemill_broker_erasure_time_seconds / 2 or tidemill_bookie_dead_bytes_age_seconds > tidemill_bookie_erasure_time_seconds / 2)
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Deleted records may not be erased within the erasure time."
+          runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
       - alert: TidemillMirrorIsBehind
         expr: >-
           max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)

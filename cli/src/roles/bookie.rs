@@ -72,6 +72,10 @@ impl Role for Bookie {
             "balance-bytes-per-second",
             "Maximum rate at which data moves to this bookie to balance or spread replicas, per second",
         ),
+        (
+            "erasure-time-ms",
+            "Time within which deleted records are erased; give all bookies and brokers the same value [default: none]",
+        ),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];
 

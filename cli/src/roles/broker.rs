@@ -90,6 +90,10 @@ impl Role for Broker {
         ("roll-ms", "Default age at which a partition starts a new ledger (roll.ms)"),
         ("idle-close-ms", "How long a ledger stays open without writes"),
         (
+            "erasure-time-ms",
+            "Time within which deleted records are erased; give all bookies and brokers the same value [default: none]",
+        ),
+        (
             "time-settle-ms",
             "How long the quorum's clock must run without a jump before time-based retention deletes data",
         ),

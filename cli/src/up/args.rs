@@ -50,6 +50,9 @@ pub(crate) struct UpArgs {
     /// File to which audit lines are also appended, as JSON. It is reopened after it is rotated. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(crate) audit_log_file: Option<PathBuf>,
+    /// Erase the bytes of deleted records from bookies and bucket within this time, such as 7d. Give it at every start. [default: none]
+    #[arg(long, value_name = "DURATION", value_parser = parse_erasure_time)]
+    pub(crate) erasure_time: Option<u64>,
     /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(crate) bookies: u8,
@@ -87,7 +90,14 @@ impl UpArgs {
 
     /// The settings of all `--set` flags, in order.
     pub(crate) fn settings(&self) -> Vec<Setting> {
-        self.set.iter().flat_map(|settings| settings.0.clone()).collect()
+        let erasure = self.erasure_time.into_iter().flat_map(|ms| {
+            ["bookie", "broker"].map(|role| Setting {
+                target: role.to_owned(),
+                key: "erasure-time-ms".to_owned(),
+                value: ms.to_string(),
+            })
+        });
+        erasure.chain(self.set.iter().flat_map(|settings| settings.0.clone())).collect()
     }
 }
 
@@ -121,6 +131,13 @@ fn parse_set(text: &str) -> Result<Setting, String> {
         key: key.to_owned(),
         value: crate::roles::keys::plain_value(key, value),
     })
+}
+
+fn parse_erasure_time(text: &str) -> Result<u64, String> {
+    let time = units::parse_duration(text).map_err(|error| error.to_string())?;
+    let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    tidemill_types::erasure::ErasureTime::check_ms(ms)?;
+    Ok(ms)
 }
 
 fn parse_metas(text: &str) -> Result<u8, String> {

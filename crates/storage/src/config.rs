@@ -3,6 +3,7 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use tidemill_runtime::{Clock, SystemClock, defaults};
+use tidemill_types::erasure::ErasureTime;
 use uuid::Uuid;
 
 use crate::{error::Poison, format::BLOCK};
@@ -88,6 +89,8 @@ pub struct EngineConfig {
     pub sort_segments: bool,
     /// Whether the files of removed segments become new ones, after [`crate::Engine::allow_reuse`].
     pub reuse_segments: bool,
+    /// With it, a segment that holds a deleted ledger is rewritten in time, however little that frees.
+    pub erasure: Option<ErasureTime>,
     /// Who runs the lanes.
     pub driver: Driver,
     /// The clock of time-outs and measurements.
@@ -122,6 +125,7 @@ impl EngineConfig {
             rewrite_below: 0.5,
             sort_segments: true,
             reuse_segments: true,
+            erasure: None,
             driver: Driver::Threads,
             clock: Arc::new(SystemClock),
             new_uuid: Arc::new(Uuid::new_v4),

@@ -8,6 +8,7 @@ mod batch;
 mod checkpoint;
 mod cleaner;
 mod copy;
+pub(crate) mod erasure;
 mod groups;
 pub(crate) mod runs;
 mod sample;
@@ -207,6 +208,7 @@ fn point(shared: &Shared, lane: &Lane, sources: &[Arc<Segment>], copied: &Copied
         }
     }
     if !collected.is_empty() {
+        erasure::note_deletion(shared, &copied.segment);
         // The lane marks a ledger as dead before it records the deletion, and holds this lock for both.
         let _core = shared.cores[usize::from(lane.index)].lock();
         for id in collected {

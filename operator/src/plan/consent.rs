@@ -34,6 +34,7 @@ impl Consent {
         for (field, value) in [
             ("architectures", json!(spec.architectures)),
             ("balance", json!(spec.balance)),
+            ("erasureTime", json!(spec.erasure_time)),
             ("imagePullPolicy", json!(spec.image_pull_policy)),
             ("imagePullSecrets", json!(spec.image_pull_secrets)),
             ("listeners", json!(spec.listeners)),

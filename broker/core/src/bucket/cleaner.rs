@@ -7,6 +7,7 @@ use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
 use tidemill_runtime::{background::Next, retry::Backoff};
 use tidemill_types::{
     Revision, TopicId,
+    erasure::ErasureTime,
     tier::{Garbage, TierKey},
 };
 
@@ -25,7 +26,12 @@ type Purged = BTreeMap<TopicId, Revision>;
 
 /// Deleting waits for a catalog, so there is no use in looking more often than catalogs are written.
 fn interval(config: &BrokerConfig) -> Duration {
-    Duration::from_millis(config.offload_catalog_ms).min(TierConfig::default().garbage_delay)
+    config.catalog_interval().min(TierConfig::default().garbage_delay)
+}
+
+/// `time`, or less if an orphan may have deleted records that the erasure time covers.
+fn for_orphans(config: &BrokerConfig, time: Duration) -> Duration {
+    config.erasure().map(ErasureTime::wait).map_or(time, |wait| time.min(wait))
 }
 
 impl Bucket {
@@ -37,6 +43,7 @@ impl Bucket {
             min_free_bytes: config.offload_min_free_bytes,
             collapse_after: config.offload_collapse_after,
             garbage_delay: interval(config),
+            orphan_age: for_orphans(config, TierConfig::default().orphan_age),
             lost_ledgers: self.lost_ledgers.clone(),
             ..TierConfig::default()
         };
@@ -59,7 +66,8 @@ pub(crate) async fn run(offload: Arc<Offload>) {
     let tasks = offload.node.background();
     let interval = interval(offload.node.config());
     let garbage = tasks.task("bucket garbage").first_after(interval * WAITING_ROUNDS).every(interval);
-    let orphans = tasks.task("bucket orphans").first_after(FIRST_SCAN).every(SCAN_INTERVAL);
+    let [first, every] = [FIRST_SCAN, SCAN_INTERVAL].map(|time| for_orphans(offload.node.config(), time));
+    let orphans = tasks.task("bucket orphans").first_after(first).every(every);
     tokio::join!(
         garbage
             .backoff(Backoff::new(interval / 8, interval))
@@ -73,7 +81,7 @@ pub(crate) async fn run(offload: Arc<Offload>) {
 async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
     // While anything is held, nobody has confirmed that the restored metadata names all that is needed.
     if !is_cleaner(offload) || bucket.store.is_suspended() || has_holds(offload).await? {
-        return Ok(Next::After(FIRST_SCAN));
+        return Ok(Next::After(for_orphans(offload.node.config(), FIRST_SCAN)));
     }
     check_exclusive(bucket).await?;
     offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await?;

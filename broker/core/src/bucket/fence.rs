@@ -62,7 +62,7 @@ impl Fence {
             client,
             sites: named.map_or_else(|| config.meta.clone(), |site| vec![site.escape_debug().to_string()]),
             generation: record.generation(),
-            interval: Duration::from_millis(config.offload_catalog_ms).min(RENEWAL_INTERVAL),
+            interval: config.catalog_interval().min(RENEWAL_INTERVAL),
             silence: Mutex::default(),
         })
     }

@@ -53,7 +53,7 @@ impl Progress {
 
 impl Offload {
     pub(super) fn catalog_interval(&self) -> Duration {
-        Duration::from_millis(self.node.config().offload_catalog_ms)
+        self.node.config().catalog_interval()
     }
 
     pub(super) fn recovery_status(&self, bucket: &Bucket) -> RecoveryStatus {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_kafka_client::config::{self as sources, SourceConfig};
 use tidemill_runtime::defaults;
 pub(crate) use tidemill_types::member::parse_endpoint;
-use tidemill_types::{Endpoint, ErrorCode, Replication};
+use tidemill_types::{Endpoint, ErrorCode, Replication, erasure::ErasureTime};
 
 pub use self::{auth_mode::AuthMode, console::ConsoleMode};
 use crate::limits;
@@ -125,6 +125,8 @@ pub struct BrokerConfig {
     pub roll_ms: u64,
     /// How long a ledger stays open without writes, in milliseconds.
     pub idle_close_ms: u64,
+    /// The time within which deleted records are erased, in milliseconds. With 0, there is none.
+    pub erasure_time_ms: u64,
     /// Default `retention.ms` of topics: how long records are kept, in milliseconds.
     pub retention_ms: u64,
     /// How long a group without members keeps its offsets, in milliseconds, unless it is declared or configures its own retention.
@@ -242,6 +244,7 @@ impl Default for BrokerConfig {
             roll_bytes: defaults::ROLL_BYTES,
             roll_ms: ms(defaults::ROLL_AGE),
             idle_close_ms: ms(defaults::IDLE_CLOSE),
+            erasure_time_ms: 0,
             retention_ms: ms(defaults::RETENTION),
             offsets_retention_ms: ms(defaults::OFFSETS_RETENTION),
             group_zone_settle_ms: ms(defaults::GROUP_ZONE_SETTLE),
@@ -282,6 +285,15 @@ impl Default for BrokerConfig {
 }
 
 impl BrokerConfig {
+    pub(crate) fn erasure(&self) -> Option<ErasureTime> {
+        ErasureTime::from_ms(self.erasure_time_ms)
+    }
+
+    /// The time between two catalogs. An object is deleted only after one, so the erasure time limits it.
+    pub(crate) fn catalog_interval(&self) -> Duration {
+        ErasureTime::limit(self.erasure(), Duration::from_millis(self.offload_catalog_ms))
+    }
+
     /// Checks ranges and how the values fit together.
     ///
     /// # Errors
@@ -323,6 +335,8 @@ impl BrokerConfig {
         self.listener_addresses()?;
         passwords::check(self)?;
         bucket::check(self)?;
+        ErasureTime::check_ms(self.erasure_time_ms)
+            .or_else(|why| refuse("erasure-time-ms", why.to_owned()))?;
         sources::check(&self.mirror_sources).map_err(|why| ConfigError { key: sources::KEY, why })?;
         let largest = limits::MAX_PRODUCE_BYTES as u64;
         for (key, value, min, max) in [

@@ -1,9 +1,16 @@
 //! Metrics of offloading. They are documented in `docs/reference/metrics.md`.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
-use tidemill_partition_log::tier::{Leftover, TierCounters, TierStatus};
+use tidemill_partition_log::{
+    LogContext,
+    tier::{Leftover, TierCounters, TierStatus},
+};
 
 use super::declare::declare_metrics;
 
@@ -27,6 +34,11 @@ declare_metrics! {
         read_failures: Counter => "offload_read_failures", "Reads of offloaded ledgers that failed";
         deleted: Counter => "offload_objects_deleted", "Objects deleted because they were no longer needed";
         orphans: Counter => "offload_orphans_deleted", "Objects deleted because no metadata named them";
+        erasure_time: Amount => "erasure_time" in Seconds, "The erasure time, or 0 without one";
+        dead_age: Amount => "dead_bytes_age" in Seconds,
+            "With an erasure time, the longest that deleted records may have been in a ledger or an unused object";
+        /// When the oldest object that waits to be deleted was last needed, in ms of quorum time.
+        leftover_since_ms: Arc<Mutex<Option<i64>>>;
     }
 }
 
@@ -59,5 +71,17 @@ impl TierMetrics {
     pub(crate) fn note_leftover(&self, leftover: Leftover) {
         self.leftover_objects.set(leftover.objects);
         self.leftover_bytes.set(leftover.bytes);
+        *self.leftover_since_ms.lock() = leftover.since_ms;
+    }
+
+    pub(crate) fn note_erasure(&self, time_ms: u64, logs: &LogContext) {
+        if time_ms == 0 {
+            return;
+        }
+        self.erasure_time.set(time_ms / 1_000);
+        let oldest = logs.dead_since_ms().into_iter().chain(*self.leftover_since_ms.lock()).min();
+        let age_ms =
+            oldest.zip(logs.meta.quorum_time_ms()).map_or(0, |(since, now)| now.saturating_sub(since));
+        self.dead_age.set(u64::try_from(age_ms / 1_000).unwrap_or(0));
     }
 }

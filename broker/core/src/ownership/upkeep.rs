@@ -93,6 +93,7 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     m.compaction.note(&ownership.logs.compaction(), dirty, progress);
     let tiers: Vec<&TierStatus> = figures.values().filter_map(|f| f.tier.as_ref()).collect();
     m.tier.note(ownership.logs.tier.counters(), &tiers, ownership.logs.meta.quorum_time_ms());
+    m.tier.note_erasure(ownership.node.config().erasure_time_ms, &ownership.logs);
     let oldest_ms = figures.values().filter_map(|f| f.transaction_started_ms).min();
     let unstable = figures.values().map(|f| f.unstable_offsets).fold(0, i64::max);
     m.transactions.note_partitions(oldest_ms, unstable, ownership.node.clock().realtime_ms());

@@ -38,9 +38,13 @@ impl Balance {
 }
 
 impl ClusterSpec {
-    /// `config` with the keys that other fields set. It leaves out a value that [`Balance::check`] refuses to parse.
+    /// `config` with the keys that other fields set. It leaves out a value that cannot be parsed.
     pub(crate) fn server_config(&self) -> BTreeMap<String, String> {
         let mut config = self.config.clone();
+        if let Some(Ok(ms)) = self.erasure_time.as_ref().map(crate::Duration::millis) {
+            config
+                .extend(["bookie", "broker"].map(|role| (format!("{role}.erasure-time-ms"), ms.to_string())));
+        }
         let Some(balance) = &self.balance else { return config };
         if let Some(enabled) = balance.enabled {
             config.insert("meta.balance".to_owned(), enabled.to_string());

@@ -170,6 +170,9 @@ pub struct ClusterSpec {
     /// Default settings for the Topics of this Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_defaults: Option<TopicDefaults>,
+    /// Time within which deleted records are erased from bookies and bucket, such as 7d.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erasure_time: Option<Duration>,
     /// Server configuration as ROLE.KEY, such as `broker.roll-bytes` or `bookie.gc-pass-ms`. A change restarts that role's pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))")

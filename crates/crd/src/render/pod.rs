@@ -18,7 +18,7 @@ use crate::{
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-pub(crate) const RESERVED: [&str; 41] = [
+pub(crate) const RESERVED: [&str; 42] = [
     "listen",
     "advertise",
     "name",
@@ -28,6 +28,7 @@ pub(crate) const RESERVED: [&str; 41] = [
     "data-dir",
     "data-dirs",
     "http",
+    "erasure-time-ms",
     "offload",
     "offload-credentials",
     "offload-endpoint",
@@ -306,7 +307,7 @@ fn args(
                 why: "keys must be ROLE.KEY, such as broker.roll-bytes".to_owned(),
             });
         };
-        if RESERVED.contains(&name) {
+        if RESERVED.contains(&name) && spec.config.contains_key(key) {
             return Err(RenderError {
                 field: field(),
                 why: "this key is managed by the operator and cannot be set".to_owned(),

@@ -50,6 +50,7 @@ pub(crate) fn finish(mut boot: Boot, finish: FinishBoot) -> Result<Shared, OpenE
         Shared::new(config, disk, files, Ledgers::new(ledgers, finish.mark), lanes, cookies, locks);
     for (lane, rest) in shared.lanes.iter().zip(&rests) {
         settle(&shared, lane, rest)?;
+        crate::rewrite::erasure::note_start(&shared, lane);
     }
     let mut cores = Vec::new();
     for lane in &shared.lanes {

@@ -420,6 +420,12 @@ impl Engine {
         rewrite::sort::backlog(&self.shared)
     }
 
+    /// The time since the oldest deletion whose bytes are still in a segment. It is 0 without an erasure time.
+    #[must_use]
+    pub fn dead_bytes_age(&self) -> std::time::Duration {
+        rewrite::erasure::dead_bytes_age(&self.shared)
+    }
+
     /// Where the scrub of an earlier boot stood.
     #[must_use]
     pub fn scrub_position(&self) -> ScrubPosition {

@@ -12,6 +12,7 @@ use crate::{
     format::{index::Place, states::Deletion},
     ledger::{ActiveRow, Ledger, Located, Parked},
     outcome::{AddOutcome, FenceOutcome, UnknownReason, WriteOutcome},
+    rewrite::erasure::note_deletion,
     segment::Extent,
     shared::Shared,
 };
@@ -145,6 +146,7 @@ impl Core {
         for x in std::mem::take(&mut state.extents) {
             if let Some(s) = self.lane.segment(x.segment) {
                 s.add_live(-i64::from(x.bytes), -i64::from(x.count));
+                note_deletion(shared, &s);
             }
             segments.push(x.segment);
         }
@@ -156,6 +158,9 @@ impl Core {
             if let Some(open) = &self.active {
                 let bytes = i64::try_from(a.bytes()).unwrap_or(0);
                 open.segment.add_live(-bytes, -i64::try_from(a.rows.len()).unwrap_or(0));
+                if !a.rows.is_empty() {
+                    note_deletion(shared, &open.segment);
+                }
             }
             parked.append(&mut a.parked);
         }

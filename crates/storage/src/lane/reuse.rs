@@ -12,6 +12,7 @@ use std::{
 };
 
 use tidemill_runtime::io::{Disk, File, OpenMode, TEMP_SUFFIX};
+use tidemill_types::erasure::ErasureTime;
 
 use super::{
     Lane,
@@ -131,7 +132,10 @@ pub(crate) fn keep_as_spare(shared: &Shared, lane: &Lane, segment: Segment) {
         shared.poison("sync", &lane.dir, &error);
         return;
     }
-    let stale = Stale { end: len.into_inner(), erase_at: shared.config.clock.boottime() + ERASE_AFTER };
+    let stale = Stale {
+        end: len.into_inner(),
+        erase_at: shared.config.clock.boottime() + ErasureTime::limit(shared.config.erasure, ERASE_AFTER),
+    };
     let surplus = core.lock().add_spare(shared, Spare { path, stale });
     if let Some(spare) = surplus {
         unlink(disk, &spare.path);

@@ -59,6 +59,8 @@ pub(super) struct Usage {
     pub(super) peak: u64,
     /// It is the active segment, or has the lane's checkpoint. It cannot be touched before the lane rolls (R21).
     pub(super) is_newest: bool,
+    /// It holds deleted bytes that have waited as long as the erasure time allows.
+    pub(super) is_due: bool,
     /// Its metadata is damaged in a way that a copy repairs.
     pub(super) is_damaged: bool,
 }
@@ -80,6 +82,8 @@ enum Miss {
     /// It is rewritten whatever that gains.
     Integrity,
     Space,
+    /// It is rewritten whatever that gains, but may wait until the disk has room.
+    Erasure,
 }
 
 impl Usage {
@@ -99,7 +103,7 @@ impl Usage {
         }
         let is_wasteful = self.needed == 0 || self.share() < goals.needed_share;
         let is_spared = self.is_newest && self.gain() < goals.newest_waste.max(FIXED_BYTES + LEAST_GAIN);
-        (is_wasteful && !is_spared).then_some(Miss::Space)
+        if is_wasteful && !is_spared { Some(Miss::Space) } else { self.is_due.then_some(Miss::Erasure) }
     }
 }
 
@@ -117,7 +121,9 @@ pub(super) fn next_step(segments: &[Usage], goals: &Goals) -> Option<Step> {
     ranked.iter().enumerate().find_map(|(index, &(miss, first))| match miss {
         _ if first.is_newest => Some(Step::Release(first.number)),
         Miss::Integrity => Some(Step::Rewrite(vec![first.number])),
-        Miss::Space => merge(ranked[index..].iter().map(|(_, s)| *s).filter(|s| !s.is_newest), goals),
+        Miss::Space | Miss::Erasure => {
+            merge(ranked[index..].iter().map(|(_, s)| *s).filter(|s| !s.is_newest), goals)
+        }
     })
 }
 
@@ -125,15 +131,17 @@ pub(super) fn next_step(segments: &[Usage], goals: &Goals) -> Option<Step> {
 fn merge<'a>(ranked: impl Iterator<Item = &'a Usage>, goals: &Goals) -> Option<Step> {
     let (mut numbers, mut needed, mut peak, mut gain) = (Vec::new(), 0, FIXED_BYTES, 0);
     let is_worthwhile = |gain: u64| gain >= FIXED_BYTES + LEAST_GAIN;
+    let mut erases = false;
     for segment in ranked {
         let limit = if is_worthwhile(gain) { goals.segment_bytes / 2 } else { goals.segment_bytes };
         let is_wanted = numbers.is_empty() || needed + segment.needed <= limit;
         if is_wanted && peak + segment.peak <= goals.room {
             numbers.push(segment.number);
+            erases |= segment.is_due;
             (needed, peak, gain) = (needed + segment.needed, peak + segment.peak, gain + segment.gain());
         }
     }
-    is_worthwhile(gain).then_some(Step::Rewrite(numbers))
+    (erases || is_worthwhile(gain)).then_some(Step::Rewrite(numbers))
 }
 
 #[cfg(test)]
@@ -152,6 +160,7 @@ mod tests {
             needed: mib * MIB,
             peak: mib * MIB,
             is_newest: false,
+            is_due: false,
             is_damaged: false,
         };
         (0..).zip(needed).map(usage).collect()

@@ -24,6 +24,8 @@ use crate::{
 pub(crate) struct Notes {
     /// Cleaning it has failed, so the others go first until this `boottime`.
     pub(super) retry_at: Duration,
+    /// It holds a deleted ledger, and is rewritten from this `boottime` on. Always `None` without an erasure time.
+    pub(super) erase_at: Option<Duration>,
     pub(super) saving: Saving,
 }
 
@@ -72,6 +74,7 @@ pub(super) fn survey(shared: &Shared, lane: &Lane) -> (Vec<Usage>, Goals) {
             needed: needed.saturating_sub(saved).max(live.min(1)),
             peak,
             is_newest,
+            is_due: notes.erase_at.is_some_and(|at| at <= now),
             // Only its checkpoint is damaged, or it would be kept. The copy needs none.
             is_damaged: shared.damage.segments.lock().contains_key(&(lane.index, segment.number)),
         });

@@ -11,6 +11,7 @@ mod crash_matrix;
 mod disk_faults;
 mod early_roll;
 mod engine;
+mod erasure;
 mod full_disk;
 mod headroom;
 mod holes;

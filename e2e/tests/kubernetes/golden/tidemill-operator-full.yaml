@@ -1078,6 +1078,16 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: TidemillErasureIsOverdue
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
+          summary: Deleted records may not be erased within the erasure time.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_dead_bytes_age_seconds
+          > tidemill_broker_erasure_time_seconds / 2 or tidemill_bookie_dead_bytes_age_seconds
+          > tidemill_bookie_erasure_time_seconds / 2)
+        for: 30m
+        labels:
+          severity: warning
       - alert: TidemillMirrorIsBehind
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind

@@ -65,6 +65,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         storage_policy: Default::default(),
         access: None,
         topic_defaults: None,
+        erasure_time: None,
         config: Default::default(),
         paused: false,
     }

@@ -5,7 +5,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use tidemill_offload::PointKey;
 use tidemill_partition_log::tier;
 use tidemill_runtime::background::Next;
-use tidemill_types::{Offset, units::Unit};
+use tidemill_types::{Offset, erasure::ErasureTime, units::Unit};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
@@ -194,7 +194,9 @@ impl Recovery {
                 (topic.config.settings.parse::<u64>("offload.max.wait.ms").unwrap_or(default_ms), topic)
             })
             .min_by_key(|(wait_ms, _)| *wait_ms)?;
-        (last.began.elapsed() < Duration::from_millis(wait_ms)).then(|| {
+        // Objects are deleted only after a recovery point.
+        let wait = ErasureTime::limit(self.offload.node.config().erasure(), Duration::from_millis(wait_ms));
+        (last.began.elapsed() < wait).then(|| {
             let wait = Unit::Millis.format(wait_ms);
             format!("topic {} has new records, which wait for up to {wait} (offload.max.wait.ms)", topic.name)
         })

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_runtime::TimerQueue;
-use tidemill_types::{Offset, PartitionId};
+use tidemill_types::{Offset, PartitionId, erasure::ErasureTime};
 use tokio::time::Instant;
 
 use super::{Sends, window};
@@ -45,6 +45,7 @@ struct Schedule {
     whole_at: Instant,
     /// When the partition or its queues last changed.
     changed_at: Instant,
+    erasure: Option<ErasureTime>,
 }
 
 /// The partitions that have something to free, and when each is visited next.
@@ -55,18 +56,27 @@ struct Watched {
 }
 
 impl Schedule {
-    fn new(now: Instant) -> Self {
-        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now, changed_at: now }
+    fn new(now: Instant, erasure: Option<ErasureTime>) -> Self {
+        Self {
+            last_ledger: Offset(0),
+            pause: INTERVAL,
+            closed_at: now,
+            whole_at: now,
+            changed_at: now,
+            erasure,
+        }
     }
 
     /// Nothing announces a full disk or the end of a hold, so visits go on. They are rarer the longer nothing has changed.
     fn next_visit(&self, now: Instant, is_full: bool) -> Instant {
-        if is_full { now } else { now + ((now - self.changed_at) / 2).min(MAX_VISIT_PAUSE) }
+        let longest = ErasureTime::limit(self.erasure, MAX_VISIT_PAUSE);
+        if is_full { now } else { now + ((now - self.changed_at) / 2).min(longest) }
     }
 
     /// The offset before which records may be deleted now, if a check is due.
     fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset, is_full: bool) -> Option<Offset> {
-        if now >= self.whole_at + if is_full { WHOLE_INTERVAL_WHEN_FULL } else { WHOLE_INTERVAL } {
+        let interval = if is_full { WHOLE_INTERVAL_WHEN_FULL } else { WHOLE_INTERVAL };
+        if now >= self.whole_at + ErasureTime::limit(self.erasure, interval) {
             self.whole_at = now;
             return Some(WHOLE);
         }
@@ -96,7 +106,8 @@ pub(in crate::queues) fn run(sends: &Sends) -> BoxFuture<'_, ()> {
 async fn round(sends: &Sends, Watched { schedules, visits }: &mut Watched) {
     let now = Instant::now();
     for id in std::mem::take(&mut *sends.untrimmed.lock()) {
-        schedules.entry(id).or_insert_with(|| Schedule::new(now)).changed_at = now;
+        schedules.entry(id).or_insert_with(|| Schedule::new(now, sends.node.config().erasure())).changed_at =
+            now;
         visits.set(id, now);
     }
     let mut checks = Vec::new();
@@ -195,8 +206,9 @@ async fn free(sends: &Sends, log: &Arc<PartitionLog>, limit: Offset) -> Result<b
     if floor > log.log_start() {
         log.advance_log_start(floor).await.map_err(failed)?;
     }
-    let has_rewritten = floor < end && log.retain(needed, end).await.map_err(failed)?;
-    Ok(end == unneeded_end && !has_rewritten)
+    let has_rewritten = floor < end && log.retain(needed.clone(), end).await.map_err(failed)?;
+    let is_erasing = limit == WHOLE && log.erase_unneeded(needed, end).await.map_err(failed)?;
+    Ok(end == unneeded_end && !has_rewritten && !is_erasing)
 }
 
 #[cfg(test)]
@@ -206,7 +218,7 @@ mod tests {
     #[test]
     fn closed_ledgers_are_checked_soon_and_the_last_one_rarely() {
         let start = Instant::now();
-        let mut schedule = Schedule::new(start);
+        let mut schedule = Schedule::new(start, None);
         let mut due = |seconds, last_ledger| {
             schedule
                 .due(start + Duration::from_secs(seconds), Offset(5), Offset(last_ledger), false)
@@ -219,7 +231,7 @@ mod tests {
     #[test]
     fn an_idle_partition_is_visited_rarely_unless_it_is_full() {
         let start = Instant::now();
-        let schedule = Schedule::new(start);
+        let schedule = Schedule::new(start, None);
         let pause = |seconds, is_full| {
             let now = start + Duration::from_secs(seconds);
             (schedule.next_visit(now, is_full) - now).as_secs()
@@ -230,7 +242,7 @@ mod tests {
     #[test]
     fn on_full_disks_the_last_ledger_is_checked_soon() {
         let start = Instant::now();
-        let mut schedule = Schedule::new(start);
+        let mut schedule = Schedule::new(start, None);
         let due = [2, 4, 6, 8].map(|seconds| {
             schedule.due(start + Duration::from_secs(seconds), Offset(5), Offset(5), true).is_some()
         });

@@ -22,6 +22,7 @@ pub(super) fn add(rules: &mut Rules<'_>) {
     rules.common_metadata();
     rules.rule("spec.placement.topologyKey", &format!("self.matches('{LABEL_KEY}')"), LABEL_KEY_FORM);
     rules.duration("spec.updates.windows[].duration", "1ms", "24h");
+    rules.duration("spec.erasureTime", "30s", CENTURY);
     rules.duration("spec.topicDefaults.retentionTime", "1ms", CENTURY);
     rules.size("spec.topicDefaults.retentionBytes", "1");
     rules.rule(

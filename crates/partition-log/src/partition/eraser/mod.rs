@@ -8,7 +8,7 @@ mod rewrite;
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use tidemill_types::{EntryId, LedgerState, Offset, erasure::ErasureTime};
+use tidemill_types::{EntryId, LedgerId, LedgerState, Offset, erasure::ErasureTime, meta::MAX_BATCH};
 
 use super::{
     PartitionLog,
@@ -23,6 +23,7 @@ use crate::{
     compaction::Planner,
     config::MIN_COMPACTION_LAG,
     envelope::{Compaction, Kind},
+    failures::LogId,
     schedule::Deadline,
     tier::millis,
 };
@@ -47,6 +48,8 @@ pub(crate) struct ErasureProgress {
     erased: Offsets,
     /// Since when a record that compaction has not seen may be replacing another.
     uncompacted_ms: Option<i64>,
+    /// The output of failed rewrites that has yet to be discarded. It has copies of records, which no deletion would reach.
+    unused: Vec<LedgerId>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -75,6 +78,13 @@ impl LogContext {
     pub fn dead_since_ms(&self) -> Option<i64> {
         let of = |p: &ErasureProgress| [p.truncated.since_ms, p.unneeded.since_ms, p.uncompacted_ms];
         self.erasures.lock().values().flat_map(of).flatten().min()
+    }
+
+    /// Without an erasure time, these ledgers are removed when the owner next changes.
+    pub(super) fn discard_later(&self, log: LogId, ledgers: Vec<LedgerId>) {
+        if let Some(progress) = self.erasures.lock().get_mut(&log) {
+            progress.unused.extend(ledgers);
+        }
     }
 }
 
@@ -159,12 +169,18 @@ impl<'a> Eraser<'a> {
         let ctx = &self.log.owner.ctx;
         let Ok(permit) = ctx.trims.acquire().await else { return Ok(false) };
         let Some(now_ms) = ctx.meta.quorum_time_ms() else { return Ok(false) };
+        let is_held = self.log.appender.config().is_held();
         self.with_progress(|p| {
-            // The topic no longer deletes on acknowledgement.
-            if p.reported_ms.saturating_add(2 * self.wait_ms()) < now_ms {
+            // The reports end when the log is empty, or no longer deletes on acknowledgement.
+            if !is_held && p.reported_ms.saturating_add(self.wait_ms() / 2) < now_ms {
                 p.unneeded.since_ms = None;
             }
         });
+        let unused: Vec<_> = self.with_progress(|p| p.unused.iter().copied().take(MAX_BATCH).collect());
+        if !unused.is_empty() {
+            self.swapper().discard(unused.clone()).await?;
+            self.with_progress(|p| p.unused.retain(|ledger| !unused.contains(ledger)));
+        }
         let planner = self.swapper().planner(1).await?;
         self.check_uncompacted(&planner, now_ms).await?;
         if self.expire(&planner, now_ms).await? {

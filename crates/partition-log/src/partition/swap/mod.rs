@@ -144,7 +144,8 @@ impl<'a> Swapper<'a> {
             Err(error) => Err(error),
         };
         if let Err(RewriteError::Retry(_)) = &result {
-            self.discard(output.ledgers()).await?;
+            let discarded = self.discard(output.ledgers()).await;
+            discarded.inspect_err(|_| self.owner.ctx.discard_later(self.owner.log_id(), output.ledgers()))?;
         }
         result
     }

@@ -88,6 +88,8 @@ pub(super) static ROWS: &[Row] = &[
         ),
     ),
     ("spec.balance", "bytesPerSecond enabled", Rule(PodsRestart)),
+    // It erases only what is already deleted, replaced or expired.
+    ("spec", "erasureTime", Rule(PodsRestart)),
     // Backups and restores
     (
         "spec.backups",
