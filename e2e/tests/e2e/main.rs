@@ -9,6 +9,7 @@ mod cuts;
 mod declared;
 mod declared_groups;
 mod dice;
+mod erasure;
 mod exchanges;
 mod faults;
 mod groups;

@@ -1,4 +1,5 @@
-//! Data in the formats of feature level 19 opens whole: records that were redriven to a consumer group.
+//! Data in the formats of feature level 19 opens whole: records that were redriven to a consumer group, and the commands
+//! that erased the first record of a manifest.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata and has its records in the bucket. The other is
 //! only in the log after the snapshot, and has its records on the bookie.
@@ -22,7 +23,10 @@ use super::{
     set::Set,
     wait_until,
 };
-use crate::offload::move_to_bucket;
+use crate::{
+    erasure::{files, search},
+    offload::move_to_bucket,
+};
 
 const FIXTURE: Fixture = Fixture::new(19, &["in-snapshot-orders", "in-snapshot-dead"]);
 const REDRIVE: &str = "queue redrive @dead --group @billing";
@@ -41,6 +45,13 @@ fn data_of_feature_level_19_opens_whole() -> Result<()> {
         assert_eq!([read("")?, read(" --group @audit")?], ["0:first\n1:second\n"; 2]);
         assert_eq!(set.json("group describe @audit")?["lag"], 0);
     }
+    let set = Set { secure: &secure, prefix: IN_LOG };
+    let read = |topic| set.run(&format!("consume {topic} --from earliest --until-end -o %o:%v"));
+    assert_eq!(read("@swapped")?, "1:mark-000003\n");
+    let erased = read("@erased")?;
+    let lines: Vec<_> = erased.lines().collect();
+    let expected: Vec<_> = (2..=lines.len()).map(|offset| format!("{offset}:more")).collect();
+    assert!(lines.len() > 32 && lines[0] == "1:mark-000001" && lines[1..] == expected[..], "{erased}");
     secure.cluster.kill_all()
 }
 
@@ -117,10 +128,29 @@ fn record(Recording { secure, runtime, .. }: &Recording, prefix: &str) -> Result
     set.run("queue create @dead --topic @dead")?;
     set.run(&format!("{REDRIVE} --max 1"))?;
     if prefix == IN_LOG {
-        return Ok(());
+        return record_erasure(&set);
     }
     set.run("topic alter @orders --config local.retention.ms=0")?;
     move_to_bucket(secure, &format!("{prefix}-orders"))
+}
+
+/// Only the log has formats of its own for this: the split of a manifest, and the swap of an offloaded ledger.
+fn record_erasure(set: &Set<'_>) -> Result<()> {
+    let (admin, bucket) = (&set.secure.admin, set.secure.cluster.data().join(BUCKET));
+    for topic in ["@erased", "@swapped"] {
+        set.run(&format!("topic create {topic} --partitions 1 --config local.retention.ms=0"))?;
+    }
+    set.run_as(admin, "produce @erased", "mark-000000\nmark-000001\n")?;
+    set.run_as(admin, "produce @swapped", "mark-000002\nmark-000003\n")?;
+    set.run("topic offload @swapped --wait")?;
+    wait_until("a manifest", || {
+        set.run_as(admin, "produce @erased", "more\n")?;
+        set.run("topic offload @erased")?;
+        Ok(files(&bucket)?.iter().any(|path| path.extension().is_some_and(|end| end == "manifest")))
+    })?;
+    set.run("topic truncate @erased --partition 0 --before 1 --yes")?;
+    set.run("topic truncate @swapped --partition 0 --before 1 --yes")?;
+    wait_until("the erasure", || Ok(search(&bucket)? == [1, 3].into()))
 }
 
 #[test]
@@ -132,6 +162,7 @@ fn record_feature_level_19() -> Result<()> {
     add_bucket(&mut recording.secure);
     recording.secure.cluster.up()?;
     record(&recording, recording.set().prefix)?;
+    recording.secure.cluster.options_mut().set.push("broker.erasure-time-ms=30s".to_owned());
     recording.restart(Cluster::stop)?;
     record(&recording, recording.set().prefix)?;
     recording.finish(&[BUCKET])
