@@ -21,7 +21,7 @@ use crate::workspace::Workspace;
 const KEPT: &str = "sim/cluster/seeds.txt";
 /// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
 /// begins the names of its rare situations.
-const SCENARIOS: [(&str, &str); 8] = [
+const SCENARIOS: [(&str, &str); 9] = [
     ("mixed", "sim/cluster/mixed-seeds.txt"),
     ("mirror", "sim/cluster/mirror-seeds.txt"),
     ("overload", "sim/cluster/overload-seeds.txt"),
@@ -30,6 +30,7 @@ const SCENARIOS: [(&str, &str); 8] = [
     ("packing", "sim/cluster/packing-seeds.txt"),
     ("restore", "sim/cluster/restore-seeds.txt"),
     ("zones", "sim/cluster/zones-seeds.txt"),
+    ("erasure", "sim/cluster/erasure-seeds.txt"),
 ];
 
 /// How a run tells of a rare situation.
@@ -37,7 +38,8 @@ const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
 /// These begin the names of the situations that every run with their scenario's fixed seeds has to reach.
-const REQUIRED: [&str; 4] = ["mixed: progress: ", "deletion: allowed: ", "packing: ", "restore: "];
+const REQUIRED: [&str; 5] =
+    ["erasure: ", "mixed: progress: ", "deletion: allowed: ", "packing: ", "restore: "];
 
 /// For each rare situation, how often it occurred and in how many seeds.
 type Seen = BTreeMap<String, (u64, u64)>;
@@ -72,6 +74,9 @@ pub(crate) struct Args {
     /// The same for the zones scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing", "restore"])]
     zones: bool,
+    /// The same for the erasure scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing", "restore", "zones"])]
+    erasure: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -126,7 +131,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         .or(args.deletion.then_some("deletion"))
         .or(args.packing.then_some("packing"))
         .or(args.restore.then_some("restore"))
-        .or(args.zones.then_some("zones"));
+        .or(args.zones.then_some("zones"))
+        .or(args.erasure.then_some("erasure"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
         command.args(Seed { scenario, number }.flags());

@@ -56,6 +56,9 @@ pub(crate) struct Args {
     /// Run the zones scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing", "restore", "round_trips", "idle"])]
     zones: bool,
+    /// Run the erasure scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing", "restore", "zones", "round_trips", "idle"])]
+    erasure: bool,
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
@@ -106,6 +109,7 @@ impl Args {
             _ if self.packing => ("packing ", "cargo xtask sim --packing"),
             _ if self.restore => ("restore ", "cargo xtask sim --restore"),
             _ if self.zones => ("zones ", "cargo xtask sim --zones"),
+            _ if self.erasure => ("erasure ", "cargo xtask sim --erasure"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
             _ if self.idle => ("idle ", "sim-cluster --idle"),
             _ => ("", "cargo xtask sim"),
@@ -145,6 +149,7 @@ impl Args {
             (true, _) => Plan::mixed(self.seed, faults),
             (_, true) => Plan::packing(self.seed, faults),
             _ if self.zones => Plan::zones(self.seed, faults),
+            _ if self.erasure => Plan::erasure(self.seed, faults),
             _ => Plan::new(self.seed, faults),
         };
         if self.sabotage {

@@ -106,6 +106,8 @@ pub struct Settings {
     pub zones: bool,
     /// Bookies have the small segments of the packing scenario, and brokers serve Kafka's protocol.
     pub packing: bool,
+    /// Bookies and brokers have the shortest erasure time.
+    pub erasure: bool,
     /// Bookies are balanced although they store only kilobytes.
     pub balances: bool,
     /// The network of the overload scenario. With it, the roles have that scenario's settings.
@@ -329,6 +331,7 @@ impl Host {
                     recent_bytes: 64 << 10,
                     disk_reserve_bytes: 256 << 10,
                     gc_pass_ms: 3_000,
+                    erasure_time_ms: crate::erasure::time_ms(self.settings.erasure),
                     scrub_interval_ms: 5_000,
                     scrub_bytes_per_second: 1 << 30,
                     ..BookieConfig::default()
@@ -360,6 +363,7 @@ impl Host {
                     ensemble_change_delay_restart_ms: 6_000,
                     roll_ms: u64::try_from(self.settings.roll.as_millis()).unwrap_or(u64::MAX),
                     idle_close_ms: 3_000,
+                    erasure_time_ms: crate::erasure::time_ms(self.settings.erasure),
                     time_settle_ms: self.settings.time_settle_ms,
                     internal_partitions: 1,
                     max_copies: self

@@ -48,6 +48,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
             one_bookie: true,
             zones: false,
             packing: false,
+            erasure: false,
             balances: false,
             network: None,
         };

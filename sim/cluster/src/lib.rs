@@ -5,6 +5,7 @@ pub mod bucket;
 mod clients;
 pub mod clock;
 pub mod deletion;
+mod erasure;
 pub mod fault;
 mod faults;
 pub mod hosts;

@@ -63,6 +63,8 @@ pub struct Plan {
     pub progress: bool,
     /// The run is one of the packing scenario.
     pub packing: bool,
+    /// The run is one of the erasure scenario.
+    pub erasure: bool,
     /// The run is one of the zones scenario.
     pub zones: bool,
     /// Set if the quorum is lost, and restored from this.
@@ -112,6 +114,7 @@ impl Plan {
             routing: false,
             progress: false,
             packing: false,
+            erasure: false,
             zones: false,
             backup: None,
             late: rng.random_bool(0.4),

@@ -43,6 +43,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         one_bookie: false,
         zones: false,
         packing: false,
+        erasure: false,
         balances: false,
         network: None,
     };

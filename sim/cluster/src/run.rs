@@ -55,6 +55,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         one_bookie: false,
         zones: plan.zones,
         packing: plan.packing,
+        erasure: plan.erasure,
         balances: plan.rotation,
         network: None,
     };

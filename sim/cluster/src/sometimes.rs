@@ -183,6 +183,9 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("packing: ledger repaired", "repaired ledger="),
     ("packing: block returned as one batch", "a block is returned as one batch"),
     ("packing: block unpacked by a broker", "a block is unpacked for a reader"),
+    // The erasure scenario. The fixed seeds alone must reach these.
+    ("erasure: ledger rewritten", "erased deleted records from ledgers"),
+    ("erasure: ledgers merged", "merged small ledgers"),
     // The restore scenario. The fixed seeds alone must reach these.
     ("restore: limits lifted after the backup", "restore: limits are lifted"),
     ("restore: topic deleted after the backup", "restore: a topic is deleted"),

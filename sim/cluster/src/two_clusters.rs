@@ -45,6 +45,7 @@ pub fn run(seed: u64, has_kills: bool, trace: &Trace) -> Result<Outcome> {
             one_bookie: true,
             zones: false,
             packing: false,
+            erasure: false,
             balances: false,
             network: None,
         };

@@ -83,6 +83,7 @@ pub(crate) fn settings(plan: &Plan) -> Settings {
         one_bookie: true,
         zones: false,
         packing: false,
+        erasure: false,
         balances: false,
         network: None,
     }

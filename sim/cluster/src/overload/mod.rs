@@ -54,6 +54,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         one_bookie: false,
         zones: false,
         packing: false,
+        erasure: false,
         balances: false,
         network: Some(network.clone()),
     };
