@@ -43,12 +43,12 @@ use crate::{
     routing::{leaves_doubt, with_retry_deadline},
 };
 
-pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 pub(super) use self::{atomic::AtomicProducers, earlier::Checksums, gate::Gates};
 pub(crate) use self::{
     duplicates::cannot_compare,
     fingerprint::{FINGERPRINT_LEVEL, earlier_fingerprint},
 };
+pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 192;
