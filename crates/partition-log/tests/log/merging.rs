@@ -8,7 +8,10 @@ use std::{
 
 use tidemill_partition_log::{OffsetSpec, PartitionLog};
 use tidemill_transaction::Isolation::{ReadCommitted, ReadUncommitted};
-use tidemill_types::{CleanupPolicy, Offset, Replication, TopicConfig, meta::MERGE_LEVEL};
+use tidemill_types::{
+    CleanupPolicy, Offset, Replication, TopicConfig, TopicName,
+    meta::{Command, MERGE_LEVEL, Reply},
+};
 
 use crate::{
     cluster::{Broker, Cluster, NOW_MS, batch, batch_at, tick_until},
@@ -125,6 +128,32 @@ async fn a_merge_waits_until_its_ledger_can_have_all_replicas() {
     assert!(log.ledger_count() >= 70);
     c.bookies_return(&absent);
     tick_until(&b, &log, "the merge", || log.ledger_count() < 64).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_compaction_does_not_wait_for_the_merge_of_another_partition() {
+    let (mut c, b, merged) = kept_for_ever(MERGE_LEVEL - 1).await;
+    trickle(&b, &merged, 0..70).await;
+    let config = compaction::config(CleanupPolicy::Delete);
+    let create =
+        Command::CreateTopic { name: TopicName::new("u").unwrap(), partitions: 1, config: config.clone() };
+    let Ok(Reply::Topic(topic)) = b.meta.send(create) else { panic!("the second topic") };
+    c.partition.topic = topic.id;
+    let compacted = c.serve(&b).await;
+    compacted.set_config(Arc::new(config));
+    compaction::fill(&b, &compacted, 3, 5, &mut compaction::Map::new()).await;
+
+    let c = at_level(c, MERGE_LEVEL);
+    c.hold_adds(true);
+    let ledgers = || c.quorum.state.lock().ledgers().count();
+    let before = ledgers();
+    merged.maintain_soon();
+    tick_until(&b, &merged, "the merge's output", || ledgers() > before).await;
+    let began = tokio::time::Instant::now();
+    compacted.set_config(Arc::new(compaction::config(CleanupPolicy::Compact)));
+    let is_running = || compacted.describe().compaction.is_some_and(|c| c.progress_percent.is_some());
+    tick_until(&b, &compacted, "a pass", is_running).await;
+    assert!(began.elapsed() < Duration::from_secs(1) && merged.ledger_count() == 70, "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
