@@ -213,7 +213,7 @@ impl Compactor<'_> {
                         Item::Lost(to) if to > log_start => packer.lost(to, &mut packed),
                         Item::Lost(_) => {}
                         Item::Batch(batch) => {
-                            let left = needed_part(&mut filter, batch, &needed, log_start, horizon_ms);
+                            let left = needed_part(&mut filter, &batch, &needed, log_start, horizon_ms);
                             let left = left.map_err(|e| RewriteError::cannot("decode a stored batch", e))?;
                             if let Some((batch, header)) = left {
                                 packer.add(&batch, &header, &mut packed);
@@ -234,7 +234,7 @@ impl Compactor<'_> {
 /// What is left of a batch. It never begins before the log start, which shows that its ledger has no deleted record in front.
 fn needed_part(
     filter: &mut tidemill_record::Compactor,
-    batch: StoredBatch,
+    batch: &StoredBatch,
     needed: &Offsets,
     log_start: Offset,
     horizon_ms: i64,
@@ -260,7 +260,7 @@ fn needed_part(
         bytes = rest;
     }
     let header = BatchHeader::parse(&bytes)?;
-    Ok(Some((StoredBatch { base_offset: at, bytes, ..batch }, header)))
+    Ok(Some((StoredBatch { base_offset: at, bytes, ..*batch }, header)))
 }
 
 #[cfg(test)]

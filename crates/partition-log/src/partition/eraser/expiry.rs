@@ -40,7 +40,7 @@ impl Eraser<'_> {
             return Ok(false);
         }
         self.with_progress(|p| {
-            p.truncated.since_ms = p.truncated.since_ms.into_iter().chain([since_ms]).min()
+            p.truncated.since_ms = p.truncated.since_ms.into_iter().chain([since_ms]).min();
         });
         Ok(true)
     }
