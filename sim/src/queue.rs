@@ -7,7 +7,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use tidemill_queue::{Action, Grant, GrantRequest, Message, Move, Now, Options, Record, Rules, Store, keys};
-use tidemill_types::{GroupName, PartitionId, TopicId};
+use tidemill_types::{GroupName, PartitionId, TopicId, gate};
 
 use crate::{explore::Model, hash::Print};
 
@@ -316,7 +316,7 @@ impl Model for QueueModel {
                 }
             }
             Step::Delete(offset) => {
-                if queue.delete(offset, now).is_ok() {
+                if queue.delete(offset, now, permit()).is_ok() {
                     w.commit();
                     w.seen.acknowledged.insert(offset);
                     if w.seen.dead.contains(&offset) {
@@ -395,4 +395,10 @@ impl Model for QueueModel {
     fn describe(&self, _: &World, step: Step) -> String {
         format!("{step:?}")
     }
+}
+
+/// The permit for a request to a queue that nothing guards.
+#[expect(clippy::expect_used, reason = "the gate refuses nothing without protection or a hold")]
+pub(crate) fn permit() -> gate::Permit {
+    gate::Guard::default().permit(gate::Cause::Request).expect("nothing guards it")
 }

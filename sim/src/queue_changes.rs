@@ -268,7 +268,7 @@ impl Model for ChangesModel {
                 w.seen.tightened = Some(w.seen.ticks);
             }
             Step::Purge => {
-                queue.purge(end, now);
+                queue.purge(end, now, crate::queue::permit());
                 w.commit();
                 w.seen.queue.purged_to = end;
             }

@@ -242,17 +242,19 @@ impl Model for MovesModel {
             Step::MoveTargets => (r.epoch, r.closed) = (r.epoch + 1, BTreeSet::new()),
             Step::FreeSpace => r.has_room = true,
             Step::Redirect => r.is_redirected = true,
-            Step::Delete if self.removes_from_moves && queue.delete_from_move(0, NOW) => {
+            Step::Delete
+                if self.removes_from_moves && queue.delete_from_move(0, NOW, crate::queue::permit()) =>
+            {
                 r.abandoned.insert(0);
             }
-            Step::Delete => r.removed.extend(queue.delete(0, NOW).ok().map(|()| 0)),
+            Step::Delete => r.removed.extend(queue.delete(0, NOW, crate::queue::permit()).ok().map(|()| 0)),
             Step::Purge => {
                 let before: Vec<u64> = (0..3).filter(|offset| queue.contains(*offset)).collect();
-                queue.purge(3, NOW);
+                queue.purge(3, NOW, crate::queue::permit());
                 r.removed.extend(before.into_iter().filter(|offset| !queue.contains(*offset)));
                 if let Some(left) = queue.moving_before(3).filter(|_| self.removes_from_moves) {
                     r.abandoned.extend((0..3).filter(|offset| queue.contains(*offset)));
-                    queue.purge_moving(&left, true, NOW);
+                    queue.purge_moving(&left, true, NOW, crate::queue::permit());
                     if !queue.is_empty() || queue.current_move().is_some() {
                         r.broken = Some("Q15: a purge has left a message or a move".to_owned());
                     }
@@ -298,5 +300,6 @@ impl Model for MovesModel {
 }
 
 fn continues_after_deletion(mut queue: PartitionQueue) -> bool {
-    queue.delete(0, NOW).is_ok() && (!queue.contains(2) || queue.next_priority(&Options::default()).is_some())
+    queue.delete(0, NOW, crate::queue::permit()).is_ok()
+        && (!queue.contains(2) || queue.next_priority(&Options::default()).is_some())
 }

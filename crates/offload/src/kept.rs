@@ -109,7 +109,11 @@ impl Store {
     ///
     /// # Errors
     /// The store's error.
-    pub fn release_points<'a>(&'a self, kept: &'a [KeptPoint]) -> BoxFuture<'a, Result<(), StoreError>> {
+    pub fn release_points<'a>(
+        &'a self,
+        kept: &'a [KeptPoint],
+        _: tidemill_types::gate::Permit,
+    ) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             let markers: Vec<String> = kept.iter().map(|kept| marker(kept.generation)).collect();
             self.writable().await?.0.delete(markers).await

@@ -12,6 +12,7 @@ use tidemill_memory::Pool;
 use tidemill_runtime::clock::Clock;
 use tidemill_types::{
     PartitionId, SessionId, TopicConfig, TopicId,
+    gate::Cause,
     meta::{Answer, Command, PartitionView, Query, Rejection, Reply, TakeOver},
 };
 use tokio::sync::Semaphore;
@@ -205,17 +206,19 @@ impl LogContext {
     /// How long a topic keeps its records, or `None` if retention does not apply to it.
     pub(crate) fn retention_ms(&self, topic: &TopicConfig) -> Option<i64> {
         // A mirror keeps what its source keeps.
-        if !topic.cleanup.policy.deletes() || topic.is_held() || crate::WriteMode::of(topic).is_mirror() {
+        if !topic.cleanup.policy.deletes() || crate::WriteMode::of(topic).is_mirror() {
             return None;
         }
+        let permit = topic.permit(Cause::Retention, None)?;
         let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);
-        Some(topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms }))
+        Some(permit.cover(topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms })))
     }
 
     /// What retention keeps of a topic at this moment.
     pub(crate) fn retention_rule(&self, topic: &TopicConfig) -> Rule {
-        let Some(kept_ms) = self.retention_ms(topic) else { return Rule::default() };
-        let expired_at = self.meta.confirmed_time_ms().and_then(|now| now.checked_sub(kept_ms));
+        let permit = topic.permit(Cause::Retention, self.meta.confirmed_time_ms());
+        let Some((kept_ms, permit)) = self.retention_ms(topic).zip(permit) else { return Rule::default() };
+        let expired_at = permit.passed_ms().and_then(|now| now.checked_sub(kept_ms));
         let bytes = topic.retention_bytes.filter(|_| crate::config::refusing_size(topic).is_none());
         Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0) }
     }

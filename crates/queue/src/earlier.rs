@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use tidemill_types::gate::Permit;
+
 use crate::Options;
 
 /// Stands for no limit.
@@ -69,13 +71,13 @@ impl EarlierLimits {
     }
 
     /// The time to live of a message that was appended at `append_ms`, if that of the queue is `current_ms`.
-    pub(crate) fn ttl_ms(&self, append_ms: i64, current_ms: u64) -> Option<u64> {
+    pub(crate) fn ttl_ms(&self, append_ms: i64, current_ms: u64, _: Permit) -> Option<u64> {
         let longest = self.since(append_ms).map(|period| period.ttl_ms).fold(current_ms, u64::max);
         (longest != NEVER).then_some(longest)
     }
 
     /// Whether a message that was appended at `append_ms` may be dropped after so many deliveries.
-    pub(crate) fn allow_drop(&self, append_ms: i64, deliveries: u32) -> bool {
+    pub(crate) fn allow_drop(&self, append_ms: i64, deliveries: u32, _: Permit) -> bool {
         self.since(append_ms).all(|period| u64::from(deliveries) >= period.deliveries)
     }
 }

@@ -18,9 +18,9 @@ impl Settings {
         self.parse(RESTORE_HOLD)
     }
 
-    /// Gives these settings the hold of `other`, or none if it has none.
-    pub fn copy_hold(&mut self, other: &Self) {
-        self.set(RESTORE_HOLD, other.get(RESTORE_HOLD).map(str::to_owned));
+    /// Sets when the hold began, or removes that time.
+    pub fn set_held_since_ms(&mut self, since_ms: Option<i64>) {
+        self.set(RESTORE_HOLD, since_ms.map(|ms| ms.to_string()));
     }
 }
 
@@ -35,7 +35,7 @@ impl TopicConfig {
     #[must_use]
     pub fn equals_ignoring_hold(&self, other: &Self) -> bool {
         let mut own = self.clone();
-        own.settings.copy_hold(&other.settings);
+        own.settings.set_held_since_ms(other.settings.held_since_ms());
         own == *other
     }
 }

@@ -14,6 +14,7 @@ pub mod error;
 pub mod exchange;
 mod field_error;
 mod filter;
+pub mod gate;
 pub mod generation;
 pub mod group;
 mod group_encoding;

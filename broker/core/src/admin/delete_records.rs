@@ -66,12 +66,11 @@ impl Admin {
             self.metadata.refresh_metadata(ctx).await?;
             self.metadata.check_writable("delete records of", &topic)?;
             let before = before.unwrap_or_else(|| log.high_watermark());
-            let check_protection =
-                || self.metadata.check_topic_unprotected(ctx, "delete records of", &topic.name);
-            check_protection()?;
+            let ask_gate = || self.metadata.permit_on_topic(ctx, "delete records of", &topic.name);
+            let permit = ask_gate()?;
             let deletion = match self.metadata.feature_level(ctx).await? {
-                PROTECTION_LEVEL.. => log.delete_unprotected_records(before),
-                _ => log.delete_records(before),
+                PROTECTION_LEVEL.. => log.delete_unprotected_records(before, permit),
+                _ => log.delete_records(before, permit),
             };
             let start = log.log_start();
             let audit =
@@ -80,7 +79,7 @@ impl Admin {
             // The quorum refuses if the topic has become protected meanwhile, and a retry would not help then.
             if matches!(moved, Err(FetchError::Unavailable(_)))
                 && self.metadata.refresh_metadata(ctx).await.is_ok()
-                && let Err(protected) = check_protection()
+                && let Err(protected) = ask_gate()
             {
                 return audit.finish(Err(protected)).await;
             }

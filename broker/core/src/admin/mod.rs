@@ -9,7 +9,6 @@ mod ledgers;
 mod lookups;
 mod partition;
 mod placement;
-mod protection;
 mod queue_rules;
 mod quorum;
 mod status;

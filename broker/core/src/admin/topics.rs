@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
 use tidemill_types::{
     ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
+    gate::Permit,
     meta::{Command, Reply},
     topic_schema,
 };
@@ -20,7 +21,7 @@ use crate::{
     api::TopicInfo,
     error::{RequestError, quoted},
     limits::MAX_PARTITIONS,
-    metadata::live_owner,
+    metadata::{gate, live_owner},
     names::user_topic_name,
     topic_config, topic_settings,
 };
@@ -73,19 +74,40 @@ impl Admin {
                     self.metadata
                         .check_memory_for_partitions("partitions", (count - old.partitions).into())?;
                 }
-                self.check_protection(ctx, &old, &config).await?;
+                let permit = self.permit_change(ctx, &old, &config).await?;
                 self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
                 let command =
                     Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
-                match self.metadata.propose(ctx, &action, command).await {
+                match self.metadata.propose(ctx, &action, permit.cover(command)).await {
                     Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
                     Ok(_) => return Err(RequestError::unexpected_response(&action)),
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
                     Err(e) => return Err(e),
                 }
             }
+        })
+    }
+
+    /// Asks the gate whether the topic `old` may get `config`. The permit holds only for this version of the topic, so the change
+    /// must name that.
+    ///
+    /// # Errors
+    /// `WRONG_STATE` with `DELETION_PROTECTED`, or the quorum is unavailable.
+    pub fn permit_change<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        old: &'a TopicRecord,
+        config: &'a TopicConfig,
+    ) -> BoxFuture<'a, Result<Permit, RequestError>> {
+        Box::pin(async move {
+            let deletions = tidemill_topic_config::deletions(&old.config, config, self.topic_defaults());
+            if !deletions.is_empty() {
+                self.metadata.refresh_metadata(ctx).await?;
+            }
+            let guard = self.metadata.topic_guard(Some(ctx), old, config);
+            gate::permit_change(&format!("change topic {}", old.name), &guard, &deletions)
         })
     }
 
@@ -102,9 +124,9 @@ impl Admin {
             self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(name)).await?;
             let topic = self.existing_user_topic(ctx, name).await?;
             self.metadata.refresh_metadata(ctx).await?;
-            self.metadata.check_topic_unprotected(ctx, "delete", name)?;
+            let permit = self.metadata.permit_on_topic(ctx, "delete", name)?;
             self.check_not_own_topic(ctx, name, false)?;
-            self.remove_topic(ctx, name, topic.id).await
+            self.remove_topic(ctx, name, topic.id, permit).await
         })
     }
 
@@ -114,6 +136,7 @@ impl Admin {
         ctx: &RequestContext,
         name: &str,
         id: TopicId,
+        _: Permit,
     ) -> Result<(), RequestError> {
         let action = format!("delete topic {name}");
         self.metadata.propose(ctx, &action, Command::DeleteTopic { topic: id }).await?;

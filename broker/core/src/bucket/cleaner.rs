@@ -7,6 +7,7 @@ use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
 use tidemill_runtime::{background::Next, retry::Backoff};
 use tidemill_types::{
     Revision, TopicId,
+    gate::Permit,
     tier::{Garbage, TierKey},
 };
 
@@ -71,18 +72,20 @@ pub(crate) async fn run(offload: Arc<Offload>) {
 }
 
 async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
-    // While anything is held, nobody has confirmed that the restored metadata names all that is needed.
-    if !is_cleaner(offload) || bucket.store.is_suspended() || has_holds(offload).await? {
+    if !is_cleaner(offload) || bucket.store.is_suspended() {
         return Ok(Next::After(FIRST_SCAN));
     }
+    let Some(permit) = permit_sweep(offload).await? else { return Ok(Next::After(FIRST_SCAN)) };
     check_exclusive(bucket).await?;
-    offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await?;
+    offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key), permit).await?;
     Ok(Next::Interval)
 }
 
-async fn has_holds(offload: &Offload) -> Result<bool, StoreError> {
+/// While anything is held, nobody has confirmed that the restored metadata names all that is needed.
+async fn permit_sweep(offload: &Offload) -> Result<Option<Permit>, StoreError> {
     let held = offload.metadata.client().has_holds().await;
-    held.map_err(|error| StoreError::Unavailable(format!("cannot tell whether anything is held: {error}")))
+    held.map(|is_held| offload.ownership.logs().tier.permit_sweep(is_held))
+        .map_err(|error| StoreError::Unavailable(format!("cannot tell whether anything is held: {error}")))
 }
 
 fn is_cleaner(offload: &Offload) -> bool {
@@ -109,15 +112,13 @@ async fn check_exclusive(bucket: &Bucket) -> Result<(), StoreError> {
 async fn kept_below(offload: &Offload, bucket: &Bucket) -> Result<Option<u64>, TierError> {
     let kept = bucket.store.kept_points().await?;
     let Some(newest) = kept.last() else { return Ok(None) };
-    if has_holds(offload).await? {
+    if permit_sweep(offload).await?.is_none() {
         return Ok(Some(newest.generation));
     }
     check_exclusive(bucket).await?;
     // That check may have completed a takeover, which holds everything.
-    if has_holds(offload).await? {
-        return Ok(Some(newest.generation));
-    }
-    bucket.store.release_points(&kept).await?;
+    let Some(permit) = permit_sweep(offload).await? else { return Ok(Some(newest.generation)) };
+    bucket.store.release_points(&kept, permit).await?;
     tracing::info!("no hold is left, so the recovery point from before the restore is no longer kept");
     Ok(None)
 }
@@ -143,7 +144,7 @@ async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged)
         check_exclusive(bucket).await?;
         let kept_below = kept_below(offload, bucket).await?;
         let (point, earlier) = (bucket.store.latest_point().await?, std::mem::take(purged));
-        let is_unused = |garbage: &Garbage| {
+        let permit = |garbage: &Garbage| {
             let (table, topic) = (offload.metadata.mirror().table(), garbage.key.partition.topic);
             // A restore takes its topics from the newest catalog, so the recovery point does not keep a purged one.
             let is_gone = table.revision() >= garbage.revision && table.topic(topic).is_none();
@@ -151,12 +152,12 @@ async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged)
             let is_purged = is_gone && *purged.entry(topic).or_insert(gone_since) <= catalog.revision;
             let is_held = table.topic(topic).is_some_and(|topic| topic.config.is_held());
             let is_kept = kept_below.is_some_and(|first| garbage.key.ledger.is_none_or(|id| id.0 < first));
-            !is_held
-                && !is_kept
+            let is_unused = !is_kept
                 && garbage.revision <= catalog.revision
-                && (is_purged || point.is_none_or(|point| is_before(garbage, point)))
+                && (is_purged || point.is_none_or(|point| is_before(garbage, point)));
+            if is_unused { tier.permit_sweep(is_held) } else { None }
         };
-        tier.delete_garbage_if(Box::new(is_unused)).await?;
+        tier.delete_garbage_if(Box::new(permit)).await?;
         metrics.note_leftover(tier.leftover().await?);
     }
     Ok(())

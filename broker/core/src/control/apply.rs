@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_types::{
     TopicId, Version,
+    gate::{Cause, Guard},
     meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish},
 };
 
@@ -16,7 +17,9 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{AppliedTopic, TopicSpec},
     error::RequestError,
-    limits, topic_config,
+    limits,
+    metadata::gate,
+    topic_config,
 };
 
 /// Longest wait for owners, ms.
@@ -107,18 +110,26 @@ impl Control {
         // A spec with the hold repeats the stored settings, as an undeletion does, and so confirms nothing.
         let hold = tidemill_types::hold::RESTORE_HOLD;
         if let Some(old) = old.as_ref().filter(|_| spec.config.get(hold).is_some_and(|v| !v.is_empty())) {
-            config.settings.copy_hold(&old.config.settings);
+            config.settings.set_held_since_ms(old.config.settings.held_since_ms());
         }
-        let protected = old.as_ref().filter(|old| self.metadata.topic_protector(ctx, old).is_some());
-        // After a rebuild, a topic with unknown settings keeps everything only until its manifest is applied again.
-        if let Some(old) = protected.filter(|old| !old.config.is_unknown()) {
-            self.admin.check_protection(ctx, old, &config).await?;
-        }
+        let is_guarded = |old: &&std::sync::Arc<tidemill_types::TopicRecord>| {
+            self.metadata.topic_guard(None, old, &old.config).protector.is_some()
+        };
+        let guarded = old.as_ref().filter(is_guarded);
+        let permit = match guarded {
+            // After a rebuild, a topic with unknown settings keeps everything only until its manifest is applied again.
+            Some(old) if old.config.is_unknown() => {
+                let guard = self.metadata.topic_guard(Some(ctx), old, &config);
+                gate::permit("apply topic", &guard, Cause::Reinstatement)?
+            }
+            Some(old) => self.admin.permit_change(ctx, old, &config).await?,
+            None => gate::permit("apply topic", &Guard::default(), Cause::Change)?,
+        };
         self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
         let TopicSpec { partitions, claim, adoption, .. } = spec;
         Ok((
-            TopicWish { name, partitions, config, claim, adoption },
-            protected.map(|old| (old.id, old.version)),
+            permit.cover(TopicWish { name, partitions, config, claim, adoption }),
+            guarded.map(|old| (old.id, old.version)),
         ))
     }
 

@@ -126,7 +126,7 @@ impl Control {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let name = topic_name(&spec.name)?;
         // First, because the operator waits after the other refusals, and keeps the topic after this one.
-        self.metadata.check_topic_unprotected(ctx, "delete", &spec.name)?;
+        let permit = self.metadata.permit_on_topic(ctx, "delete", &spec.name)?;
         if spec.claim_uid.is_none() || spec.protect_queue != Some(false) {
             self.admin.check_not_own_topic(ctx, &spec.name, spec.claim_uid.is_some())?;
         }
@@ -134,7 +134,7 @@ impl Control {
         if spec.only_if_empty {
             self.check_empty(ctx, &name, false).await?;
         }
-        Ok(TopicDeletion { name, uid: spec.claim_uid, purge_after_ms: spec.purge_after_ms })
+        Ok(permit.cover(TopicDeletion { name, uid: spec.claim_uid, purge_after_ms: spec.purge_after_ms }))
     }
 
     /// A record may have arrived between the first check and the deletion. Writes have stopped now, so this check is final.

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use tidemill_partition_log::{FetchError, PartitionLog, compaction::plan::has_many_ledgers};
-use tidemill_types::Offset;
+use tidemill_types::{
+    Offset,
+    gate::{Cause, Guard},
+};
 
 use super::machine::{Effects, StateMachine};
 
@@ -71,7 +74,9 @@ impl<M: StateMachine> Snapshots<M> {
             return Ok(());
         }
         // The whole state is now stored after the snapshot's first offset.
-        match log.advance_log_start(progress.first.unwrap_or_else(|| log.high_watermark())).await {
+        // No restore holds an internal topic.
+        let Ok(permit) = Guard::default().permit(Cause::Compaction) else { return Ok(()) };
+        match log.advance_log_start(progress.first.unwrap_or_else(|| log.high_watermark()), permit).await {
             Ok(_) => self.log_bytes = progress.bytes,
             Err(e @ FetchError::NotOwner) => return Err(e.to_string()),
             Err(error) => {

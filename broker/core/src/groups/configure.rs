@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version,
+    gate::Permit,
     meta::{Answer, Command, Query, Rejection, Reply},
 };
 
@@ -18,15 +19,36 @@ fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
     } else {
         // The hold stays visible, so that a manifest which matches the backup is still applied.
         let mut visible = tidemill_queue::visible_settings(&record.config.settings);
-        visible.copy_hold(&record.config.settings);
+        visible.set_held_since_ms(record.config.settings.held_since_ms());
         record.config.settings = visible;
     }
     record
 }
 
 impl Groups {
-    /// Stores a configuration that the caller has authorized and validated, or removes it.
+    /// Removes a configuration.
+    pub(crate) async fn delete_group_config(
+        &self,
+        ctx: &RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        _: Permit,
+    ) -> Result<Version, RequestError> {
+        self.set_group_config(ctx, name, version, None).await
+    }
+
+    /// Stores a configuration that the caller has authorized and validated.
     pub(crate) async fn store_group_config(
+        &self,
+        ctx: &RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        config: GroupConfig,
+    ) -> Result<Version, RequestError> {
+        self.set_group_config(ctx, name, version, Some(config)).await
+    }
+
+    async fn set_group_config(
         &self,
         ctx: &RequestContext,
         name: GroupName,
@@ -100,6 +122,7 @@ impl Groups {
         &self,
         ctx: &RequestContext,
         name: &GroupName,
+        _: Permit,
     ) -> Result<(), RequestError> {
         let action = format!("remove the configuration of group {name}");
         match self

@@ -84,7 +84,8 @@ impl Groups {
                 });
                 match found.await? {
                     Some((Some(claim), 0)) if claim.uid == release.uid => {
-                        self.remove_group_config(ctx, &group).await?;
+                        let permit = self.metadata.permit_group_removal(ctx, &group).await?;
+                        self.remove_group_config(ctx, &group, permit).await?;
                     }
                     Some((Some(claim), members)) if claim.uid == release.uid => {
                         return Err(group_error(&group, &GroupError::NotEmpty { members }));

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tidemill_types::{
     ClusterId, TopicConfig, TopicId, TopicName, TopicRecord,
+    gate::{Guard, Permit},
     mirror::{
         self, MAX_DIGEST_BYTES, MIRROR_DIGEST, MIRROR_SOURCE_TOPIC, MirrorRecord, MirrorSpec, MirrorState,
         MirrorStep, MirrorTopic, PromotionMode, StopReason, TopicCopy,
@@ -17,7 +18,7 @@ use crate::{
     api::{MirrorProblemKind, SettingDifferences, SourceTopic},
     config::BrokerConfig,
     error::quoted,
-    metadata::protection::refuse_deletions,
+    metadata::gate::permit_change,
 };
 
 /// The local topic with the name of a source's topic.
@@ -28,8 +29,8 @@ pub(super) struct LocalTopic {
     pub(super) is_deleted: bool,
     /// Whether none of its partitions has ever had a ledger.
     pub(super) is_unwritten: bool,
-    /// What protects its records from deletion.
-    pub(super) protector: Option<tidemill_types::protection::Protector>,
+    /// What guards its records.
+    pub(super) guard: Guard,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -200,15 +201,16 @@ impl Planner<'_> {
             return step(stop(copy, StopReason::SourceRecreated, detail));
         }
         let partitions = source.partitions.max(topic.partitions);
-        let mut config = match self
-            .wanted(source, Some(local))
-            .and_then(|wanted| self.unless_protected(local, wanted.config))
-        {
-            Ok(config) => config,
-            Err(_) if partitions > topic.partitions => topic.config.clone(),
+        let mut wanted =
+            self.wanted(source, Some(local)).and_then(|wanted| self.permit(local, wanted.config));
+        if wanted.is_err() && partitions > topic.partitions {
+            wanted = self.permit(local, topic.config.clone());
+        }
+        let (mut config, permit) = match wanted {
+            Ok(permitted) => permitted,
             Err(why) => return cannot_copy(&why),
         };
-        config.settings.copy_hold(&topic.config.settings);
+        config.settings.set_held_since_ms(topic.config.settings.held_since_ms());
         let source_digest = digest_of(source).filter(|digest| Some(digest) != copy.source_digest.as_ref());
         if partitions == topic.partitions && config == topic.config && source_digest.is_none() {
             return self.check_claim(source, local);
@@ -217,17 +219,17 @@ impl Planner<'_> {
             topic: topic.id,
             version: topic.version,
             partitions,
-            config,
+            config: permit.cover(config),
             source_digest,
         })
     }
 
-    /// Returns `config`, unless it would delete records of a protected topic.
-    fn unless_protected(&self, local: &LocalTopic, config: TopicConfig) -> Result<TopicConfig, String> {
+    /// Returns `config`, if the gate allows it.
+    fn permit(&self, local: &LocalTopic, config: TopicConfig) -> Result<(TopicConfig, Permit), String> {
         let defaults = tidemill_topic_config::Defaults::new(self.broker.retention_ms);
         let deletions = tidemill_topic_config::deletions(&local.record.config, &config, defaults);
-        refuse_deletions("the source's settings cannot be copied", &deletions, local.protector.clone())
-            .map(|()| config)
+        permit_change("the source's settings cannot be copied", &local.guard, &deletions)
+            .map(|permit| (config, permit))
             .map_err(|error| error.to_string())
     }
 
@@ -375,7 +377,7 @@ mod tests {
             is_claimed: false,
             is_deleted: false,
             is_unwritten: false,
-            protector: None,
+            guard: Guard::default(),
         }
     }
 
@@ -430,7 +432,7 @@ mod tests {
     #[test]
     fn a_protected_topic_gets_no_setting_from_its_source_that_deletes_records() {
         let mut protected = local(Some(copy(MirrorState::Mirroring)), &[]);
-        protected.protector = Some(tidemill_types::protection::Protector::UnnamedQueue);
+        protected.guard.protector = Some(tidemill_types::protection::Protector::UnnamedQueue);
         for (retention, expected) in [("1000", "CopyFailed"), ("7200000", "update")] {
             let source = source(2, &[("retention.ms", retention)]);
             assert_eq!(decide(&record(None), &source, Some(&protected)), expected, "{retention}");

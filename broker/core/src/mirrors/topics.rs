@@ -7,7 +7,6 @@ use tidemill_types::{
     Offset, TopicName, TopicRecord,
     meta::{ControlAction, Rejection},
     mirror::{MirrorChange, MirrorRecord, MirrorState, MirrorStep, StopReason},
-    protection::Protector,
 };
 use uuid::Uuid;
 
@@ -108,13 +107,7 @@ impl Mirrors {
     fn local_topic(&self, table: &Table, name: &TopicName) -> Option<LocalTopic> {
         let record = self.metadata.mirror().table().topic_by_name(name)?.clone();
         // Those who see the mirror's problems may not be allowed to see the queue.
-        let has_queue = || {
-            self.metadata
-                .readers(name.as_str())
-                .is_some_and(|all| all.queues().any(|(queue, _)| queue.config.is_protected()))
-        };
-        let own = record.config.is_protected().then(|| Protector::Topic(name.clone()));
-        let protector = own.or_else(|| has_queue().then_some(Protector::UnnamedQueue));
+        let guard = self.metadata.topic_guard(None, &record, &record.config);
         let metadata = self.metadata.mirror().table();
         let copy = table.topics.get(&record.id).cloned();
         let is_unwritten = copy.is_none()
@@ -123,7 +116,7 @@ impl Mirrors {
             is_claimed: metadata.topic_control(record.id).is_some_and(|control| control.claim.is_some()),
             is_deleted: metadata.is_tombstone(record.id),
             is_unwritten,
-            protector,
+            guard,
             record,
             copy,
         })

@@ -233,7 +233,7 @@ async fn alter_one(
     annotations::drop_unsupported(call, &mut changes).await?;
     let after = admin.validate_topic_changes(current.clone(), &changes)?;
     if validate_only {
-        admin.check_protection(&call.ctx, &topic, &after).await?;
+        let _permit = admin.permit_change(&call.ctx, &topic, &after).await?;
     } else if !changes.is_empty() {
         admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
         warnings::log(call, &resource.name, Some(&current), &after);

@@ -108,8 +108,8 @@ impl State {
         }
         let version = Version(self.groups.get(name).map_or(0, |g| g.version.0) + 1);
         let mut record = GroupRecord { name: name.clone(), version, config: config.clone() };
-        self.keep_hold(&mut record.config.settings, self.group(name).map(|old| &old.config.settings));
-        self.inherit_hold(&mut record);
+        self.ignore_given_hold(&mut record.config.settings, self.group(name).map(|old| &old.config.settings));
+        self.hold_lost_queue(&mut record);
         out.push(Change::Group(record.clone()));
         let old = self.groups.insert(name.clone(), Arc::new(record.clone()));
         self.note_group_protection(old.as_deref(), Some(&record), out);

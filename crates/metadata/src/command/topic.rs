@@ -122,7 +122,7 @@ impl State {
     pub(crate) fn config_to_store(&self, topic: Option<TopicId>, config: &TopicConfig) -> TopicConfig {
         let mut config = self.with_mirror_keys(topic, config);
         let stored = topic.and_then(|id| self.topic(id)).map(|old| &old.config);
-        self.keep_hold(&mut config.settings, stored.map(|old| &old.settings));
+        self.ignore_given_hold(&mut config.settings, stored.map(|old| &old.settings));
         let stays_unknown = config.is_held() && stored.is_some_and(TopicConfig::is_unknown);
         if self.check_rebuild_level().is_ok() && !stays_unknown {
             config.settings.set(tidemill_types::rebuild::RESTORE_SETTINGS, None);

@@ -154,7 +154,7 @@ impl State {
                 check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
                 // Nobody has confirmed the settings that a mirror copies.
                 let mut config: TopicConfig = config.clone();
-                self.retain_hold(&mut config.settings, &topic.config.settings);
+                self.keep_stored_hold(&mut config.settings, &topic.config.settings);
                 let config = (!self.is_claimed(topic.id)).then_some(&config);
                 let source_digest = checked_digest(source_digest.as_deref())?;
                 self.changed_topic(&topic, Some(*partitions), config, out)?;

@@ -147,7 +147,7 @@ impl State {
             )));
         }
         let mut config = TopicConfig::unknown(replication);
-        self.hold(&mut config.settings);
+        self.start_hold(&mut config.settings);
         let created = self.new_topic(name, 1, &config, &mut Vec::new())?;
         let id = PartitionId { topic: created.id, index: 0 };
         // A new topic never has a hold, or the mark of unknown settings.

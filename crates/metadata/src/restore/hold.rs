@@ -55,7 +55,7 @@ impl State {
     }
 
     /// Marks `settings` as held from now on, unless they already are.
-    pub(crate) fn hold(&self, settings: &mut Settings) {
+    pub(crate) fn start_hold(&self, settings: &mut Settings) {
         if self.knows_holds() && settings.held_since_ms().is_none() {
             settings.set(RESTORE_HOLD, Some(self.counters.wall_ms.to_string()));
         }
@@ -90,40 +90,40 @@ impl State {
     pub(super) fn hold_all(&mut self, out: &mut Vec<Change>) {
         let topics = self.topics().filter(|t| !t.name.is_internal() && !t.config.is_held());
         for mut topic in topics.cloned().collect::<Vec<_>>() {
-            self.hold(&mut topic.config.settings);
+            self.start_hold(&mut topic.config.settings);
             topic.version.0 += 1;
             self.put_topic(topic, out);
         }
         let groups = self.groups().filter(|g| !g.is_temporary() && !g.config.is_held());
         for mut group in groups.cloned().collect::<Vec<_>>() {
-            self.hold(&mut group.config.settings);
+            self.start_hold(&mut group.config.settings);
             self.put_group(&group.name, &group.config, out);
         }
     }
 
     /// A new configuration can keep the `stored` hold or release it, but cannot set or change one.
-    pub(crate) fn keep_hold(&self, new: &mut Settings, stored: Option<&Settings>) {
+    pub(crate) fn ignore_given_hold(&self, new: &mut Settings, stored: Option<&Settings>) {
         if self.knows_holds() && new.get(RESTORE_HOLD).is_some() {
-            new.copy_hold(stored.unwrap_or(&Settings::default()));
+            new.set_held_since_ms(stored.and_then(Settings::held_since_ms));
         }
     }
 
     /// A new queue on a topic that a rebuild has found may be one that was lost, so the backup's policies must not empty it.
-    pub(crate) fn inherit_hold(&self, group: &mut GroupRecord) {
+    pub(crate) fn hold_lost_queue(&self, group: &mut GroupRecord) {
         let is_queue = group.config.mode != GroupMode::Stream && !group.is_temporary();
         if is_queue
             && self.knows_holds()
             && self.group(&group.name).is_none()
             && let Some(topic) = self.topic_named(group.name.as_str()).filter(|t| t.config.is_unknown())
         {
-            group.config.settings.copy_hold(&topic.config.settings);
+            group.config.settings.set_held_since_ms(topic.config.settings.held_since_ms());
         }
     }
 
     /// Keeps the `stored` hold, whether or not the new configuration has it.
-    pub(crate) fn retain_hold(&self, new: &mut Settings, stored: &Settings) {
+    pub(crate) fn keep_stored_hold(&self, new: &mut Settings, stored: &Settings) {
         if self.knows_holds() {
-            new.copy_hold(stored);
+            new.set_held_since_ms(stored.held_since_ms());
         }
     }
 

@@ -1,7 +1,7 @@
 //! The operations of a partition log for mirrors and read-only topics.
 
 use futures::future::BoxFuture;
-use tidemill_types::Offset;
+use tidemill_types::{Offset, gate::Cause};
 
 use super::{PartitionLog, pending::Content};
 use crate::{
@@ -105,10 +105,12 @@ impl PartitionLog {
         Box::pin(async move {
             let position = self.mirror_position()?;
             let to = source_start.min(position.durable_end);
-            if to <= position.log_start {
-                return Ok(position.log_start);
+            match self.appender.config().permit(Cause::Source, None) {
+                Some(permit) if to > position.log_start => {
+                    Ok(self.retention().delete_records(to, super::Protection::Ignored, permit).await?)
+                }
+                _ => Ok(position.log_start),
             }
-            Ok(self.retention().delete_records(to, super::Protection::Ignored).await?)
         })
     }
 }

@@ -39,7 +39,7 @@ use futures::future::BoxFuture;
 use tidemill_memory::Prepayment;
 use tidemill_record::Batch;
 use tidemill_transaction::Isolation;
-use tidemill_types::{Epoch, Offset, PartitionId, SessionId, TopicConfig, meta::PartitionView};
+use tidemill_types::{Epoch, Offset, PartitionId, SessionId, TopicConfig, gate::Permit, meta::PartitionView};
 
 use self::{
     appender::Appender,
@@ -352,12 +352,16 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
-    pub fn advance_log_start(self: &Arc<Self>, to: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
+    pub fn advance_log_start(
+        self: &Arc<Self>,
+        to: Offset,
+        permit: Permit,
+    ) -> BoxFuture<'_, Result<Offset, FetchError>> {
         Box::pin(async move {
             if self.write_mode().is_mirror() {
                 return Ok(self.log_start());
             }
-            self.retention().advance_log_start(to).await
+            self.retention().advance_log_start(to, permit).await
         })
     }
 
@@ -366,8 +370,12 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
-    pub fn delete_records(self: &Arc<Self>, before: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
-        Box::pin(async move { self.retention().delete_records(before, Protection::Ignored).await })
+    pub fn delete_records(
+        self: &Arc<Self>,
+        before: Offset,
+        permit: Permit,
+    ) -> BoxFuture<'_, Result<Offset, FetchError>> {
+        Box::pin(async move { self.retention().delete_records(before, Protection::Ignored, permit).await })
     }
 
     /// [`PartitionLog::delete_records`], unless the quorum finds the topic protected. It needs feature level 18.
@@ -377,8 +385,9 @@ impl PartitionLog {
     pub fn delete_unprotected_records(
         self: &Arc<Self>,
         before: Offset,
+        permit: Permit,
     ) -> BoxFuture<'_, Result<Offset, FetchError>> {
-        Box::pin(async move { self.retention().delete_records(before, Protection::Enforced).await })
+        Box::pin(async move { self.retention().delete_records(before, Protection::Enforced, permit).await })
     }
 
     /// Gives the partition up in order: takes nothing new, finishes what is in flight, closes the open ledger. When it

@@ -10,6 +10,7 @@ use tidemill_ledger::MetaError;
 use tidemill_offload::{Store, StoreError};
 use tidemill_types::{
     PartitionId, Revision,
+    gate::{Cause, Guard, Permit},
     meta::{Answer, Command, MAX_BATCH, Query, TierAnswer, TierCommand, TierQuery},
     tier::{Garbage, TierKey},
 };
@@ -49,17 +50,19 @@ impl Tier {
     ///
     /// # Errors
     /// [`TierError`]. The records of the remaining objects stay, so the next call continues.
-    pub fn delete_garbage(&self, revision: Revision) -> BoxFuture<'_, Result<(), TierError>> {
-        self.delete_garbage_if(Box::new(move |garbage: &Garbage| garbage.revision <= revision))
+    pub fn delete_garbage(&self, revision: Revision, permit: Permit) -> BoxFuture<'_, Result<(), TierError>> {
+        self.delete_garbage_if(Box::new(move |garbage: &Garbage| {
+            (garbage.revision <= revision).then_some(permit)
+        }))
     }
 
-    /// [`Self::delete_garbage`] for the objects that `is_unused` selects.
+    /// [`Self::delete_garbage`] for the objects that get a permit.
     ///
     /// # Errors
     /// As [`Self::delete_garbage`].
     pub fn delete_garbage_if<'a>(
         &'a self,
-        mut is_unused: Box<dyn FnMut(&Garbage) -> bool + Send + 'a>,
+        mut permit: Box<dyn FnMut(&Garbage) -> Option<Permit> + Send + 'a>,
     ) -> BoxFuture<'a, Result<(), TierError>> {
         Box::pin(async move {
             let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.quorum_time_ms()) else {
@@ -68,7 +71,7 @@ impl Tier {
             let before_ms = now_ms.saturating_sub(millis(bucket.config.garbage_delay));
             let mut after = None;
             while let Some(mut page) = self.next_garbage(&mut after).await? {
-                page.retain(|g| is_unused(g) && g.since_ms <= before_ms);
+                page.retain(|g| permit(g).is_some() && g.since_ms <= before_ms);
                 if page.is_empty() {
                     continue;
                 }
@@ -106,13 +109,23 @@ impl Tier {
         Ok(())
     }
 
+    /// Asks the gate whether objects that no metadata names may be deleted. `is_held` says whether a restore holds anything.
+    #[must_use]
+    pub fn permit_sweep(&self, is_held: bool) -> Option<Permit> {
+        Guard::of_settings(is_held).permit_at(Cause::Sweep, self.meta.confirmed_time_ms()).ok()
+    }
+
     /// Lists the bucket and deletes old objects that no metadata names, except those for which `keep` is true. A former owner
     /// leaves one when its upload completes after the object was deleted.
     ///
     /// # Errors
     /// [`TierError`].
-    pub async fn delete_orphans(&self, keep: impl Fn(&TierKey) -> bool) -> Result<(), TierError> {
-        let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.confirmed_time_ms()) else {
+    pub async fn delete_orphans(
+        &self,
+        keep: impl Fn(&TierKey) -> bool,
+        permit: Permit,
+    ) -> Result<(), TierError> {
+        let (Some(bucket), Some(now_ms)) = (self.writable(), permit.passed_ms()) else {
             return Ok(());
         };
         if !self.is_supported().await? {

@@ -56,7 +56,7 @@ async fn a_barrier_is_refused_after_a_second_owner_fenced() {
 async fn an_owner_that_was_replaced_does_not_tell_its_old_start() {
     let c = Cluster::new();
     let (a, old, new) = replaced(&c).await;
-    assert_eq!(new.advance_log_start(Offset(1)).await.unwrap(), Offset(1));
+    assert_eq!(new.advance_log_start(Offset(1), crate::permit()).await.unwrap(), Offset(1));
     assert_eq!(new.list_offset(OffsetSpec::Earliest).await.unwrap().unwrap().offset, Offset(1));
     a.meta.valid.store(false, Ordering::SeqCst);
     assert_eq!(old.list_offset(OffsetSpec::Earliest).await, Err(FetchError::NotOwner));

@@ -264,7 +264,7 @@ async fn prepared_records_are_not_served_after_a_seek_a_deletion_or_a_release() 
     prepare(&log, Offset(0)).await;
     assert_eq!(log.read(Offset(100), 1).await.unwrap().batches[0].base_offset, Offset(100));
 
-    assert_eq!(log.delete_records(Offset(5)).await.unwrap(), Offset(5));
+    assert_eq!(log.delete_records(Offset(5), crate::permit()).await.unwrap(), Offset(5));
     let read = log.read(Offset(0), 32 << 10).await.unwrap();
     assert_eq!((read.gap.unwrap().kind, read.batches[0].base_offset), (GapKind::Trimmed, Offset(5)));
 

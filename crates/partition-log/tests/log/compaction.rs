@@ -449,7 +449,7 @@ async fn deleted_records_and_times_are_found_in_compacted_ledgers() {
     passes(&b, &log, 1).await;
     let (seen, _) = read_all(&log, Offset(0), 1).await;
     let middle = Offset(seen[seen.len() / 2].0);
-    assert_eq!(log.delete_records(middle).await.unwrap(), middle);
+    assert_eq!(log.delete_records(middle, crate::permit()).await.unwrap(), middle);
     let (left, gaps) = read_all(&log, Offset(0), 1).await;
     assert_eq!(gaps[0], (GapKind::Trimmed, 0, middle.0));
     assert_eq!(left, seen[seen.len() / 2..]);

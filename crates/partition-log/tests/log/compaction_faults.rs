@@ -133,7 +133,7 @@ async fn bug_45_retention_during_a_pass_wins_and_the_pass_is_done_again() {
     log.set_config(Arc::new(config(CleanupPolicy::CompactAndDelete)));
     let under_way = || log.describe().compaction.is_some_and(|c| c.progress_percent.is_some());
     tick_until(&b, &log, "a pass", under_way).await;
-    assert_eq!(log.delete_records(cut).await.unwrap(), cut);
+    assert_eq!(log.delete_records(cut, crate::permit()).await.unwrap(), cut);
     c.hold_adds(false);
     passes(&b, &log, 1).await;
     let described = log.describe().compaction.unwrap();

@@ -97,7 +97,7 @@ async fn a_batch_is_served_without_its_truncated_records() {
         let c = Cluster::with(|c| c.tail_cache_bytes = tail_cache_bytes);
         let log = serve_forever_topic(&c, &c.broker(1)).await;
         log.produce(vec![batch(&["a", "b", "c", "d"], None)]).await.unwrap();
-        assert_eq!(log.delete_records(Offset(2)).await.unwrap(), Offset(2));
+        assert_eq!(log.delete_records(Offset(2), crate::permit()).await.unwrap(), Offset(2));
         for from in 0..4 {
             let read = log.read(Offset(from), 1 << 20).await.unwrap();
             let [stored] = &read.batches[..] else { panic!("{read:?}") };
@@ -119,7 +119,7 @@ async fn a_truncation_whose_response_is_lost_takes_effect_at_once() {
     let log = serve_forever_topic(&c, &b).await;
     fill(&b, &log, 1).await;
     b.meta.fault("trim", Fault::AppliedUnheard);
-    assert_eq!(log.delete_records(Offset(5)).await.unwrap(), Offset(5));
+    assert_eq!(log.delete_records(Offset(5), crate::permit()).await.unwrap(), Offset(5));
     assert_eq!(log.read(Offset(0), 1).await.unwrap().batches[0].base_offset, Offset(5));
 }
 
@@ -135,7 +135,7 @@ async fn truncating_everything_frees_the_last_ledger() {
         if idle {
             close_idle(&b, &log).await;
         }
-        assert_eq!(log.delete_records(Offset(1)).await.unwrap(), Offset(1));
+        assert_eq!(log.delete_records(Offset(1), crate::permit()).await.unwrap(), Offset(1));
         assert!(!exists(&c, old), "idle: {idle}");
         assert_eq!(log.describe().cached_bytes, 0);
         let next = c.serve(&c.broker(2)).await;
@@ -186,7 +186,7 @@ async fn a_large_last_ledger_is_freed_on_full_disks() {
         let last = *chain(&c).last().unwrap();
         if truncate {
             set_disks_full(&c, true);
-            assert_eq!(log.delete_records(Offset(2)).await.unwrap(), Offset(2));
+            assert_eq!(log.delete_records(Offset(2), crate::permit()).await.unwrap(), Offset(2));
         } else {
             close_idle(&b, &log).await;
             set_disks_full(&c, true);
@@ -219,7 +219,7 @@ async fn truncation_works_on_full_disks_after_a_roll() {
     close_idle(&b, &log).await;
     set_disks_full(&c, true);
     let end = log.high_watermark();
-    assert_eq!(log.delete_records(end).await.unwrap(), end);
+    assert_eq!(log.delete_records(end, crate::permit()).await.unwrap(), end);
     assert_eq!(chain(&c).len(), 1);
 }
 
@@ -234,7 +234,7 @@ async fn a_ledger_left_before_the_log_start_is_freed_once_there_is_room() {
         log.produce(first()).await.unwrap();
         let (last, end) = (*chain(&c).last().unwrap(), log.high_watermark());
         set_disks_full(&c, true);
-        assert_eq!(log.delete_records(end).await.unwrap(), end);
+        assert_eq!(log.delete_records(end, crate::permit()).await.unwrap(), end);
         assert_eq!(chain(&c), [last], "the older ledgers are freed at once");
         if new_owner {
             b = c.broker(2);

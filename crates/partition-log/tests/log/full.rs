@@ -36,7 +36,7 @@ async fn a_full_partition_keeps_its_records_and_takes_new_ones_after_a_truncatio
     assert!(next.is_full());
     assert_eq!(next.log_start(), Offset(0));
 
-    next.delete_records(Offset(37)).await.unwrap();
+    next.delete_records(Offset(37), crate::permit()).await.unwrap();
     assert_eq!(next.produce(keyed(1)).await.unwrap().base_offset, Offset(37));
 }
 

@@ -70,7 +70,7 @@ async fn a_log_continues_after_its_gap_with_the_producers_from_before() {
     let predecessor = header(&b, &ledgers[2], EntryId::FIRST).await.unwrap().predecessor.unwrap();
     assert_eq!((predecessor.ledger, predecessor.next_offset), (ledgers[0].id, Offset(1)));
 
-    assert_eq!(log.delete_records(Offset(END)).await, Ok(Offset(END)));
+    assert_eq!(log.delete_records(Offset(END), crate::permit()).await, Ok(Offset(END)));
     assert_eq!(compaction::chain(&c), [ledgers[2].id]);
 }
 

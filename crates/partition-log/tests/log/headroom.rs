@@ -106,7 +106,7 @@ async fn a_new_owner_aborts_a_transaction_and_frees_its_ledger() {
     assert!(is_refused(&log).await);
     transaction.end(&log, false).await;
     assert_eq!(values(&log, ReadCommitted).await, ["after"]);
-    assert_eq!(log.delete_records(Offset(3)).await.unwrap(), Offset(3));
+    assert_eq!(log.delete_records(Offset(3), crate::permit()).await.unwrap(), Offset(3));
     assert!(!exists(&c, first));
     assert!(is_refused(&log).await);
 }
@@ -145,7 +145,7 @@ async fn a_consumed_ledger_is_freed_while_records_wait_for_space() {
     let waiting = submit(&log, batch(&["late"], None)).await;
     report_full_disks(&c);
 
-    assert_eq!(log.advance_log_start(Offset(1)).await.unwrap(), Offset(1));
+    assert_eq!(log.advance_log_start(Offset(1), crate::permit()).await.unwrap(), Offset(1));
     tick_until(&b, &log, "the ledger to go", || !exists(&c, first)).await;
     assert_eq!(log.high_watermark(), Offset(1), "the record did not use the headroom");
 

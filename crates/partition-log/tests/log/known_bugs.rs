@@ -103,7 +103,7 @@ async fn bug_6_redpanda_5356_a_duplicate_keeps_its_offset_when_its_ledger_is_gon
     let end = log.high_watermark();
     log.release().await;
     let log = c.serve(&b).await;
-    assert_eq!(log.delete_records(end).await.unwrap(), end);
+    assert_eq!(log.delete_records(end, crate::permit()).await.unwrap(), end);
     assert_eq!(c.quorum.view(c.partition).ledgers.len(), 1, "the ledger of the batch is gone");
     let again = log.produce(vec![at("a", 0)]).await.unwrap();
     assert_eq!((again.base_offset, again.duplicate), (Offset(1), true));

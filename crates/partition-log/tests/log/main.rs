@@ -38,3 +38,10 @@ mod tail_memory;
 mod take_over;
 mod tier;
 mod transactions;
+
+use tidemill_types::gate::{Cause, Guard, Permit};
+
+/// The permit for a request to an object that nothing guards.
+fn permit() -> Permit {
+    Guard::default().permit(Cause::Request).unwrap()
+}

@@ -293,8 +293,8 @@ async fn only_the_source_moves_the_log_start_until_promotion() {
         b.tick(&log, Duration::from_secs(1));
         settle().await;
     }
-    assert_eq!(log.advance_log_start(Offset(50)).await, Ok(Offset(0)));
-    assert_eq!(log.retain(Vec::new(), Offset(200)).await, Ok(false));
+    assert_eq!(log.advance_log_start(Offset(50), crate::permit()).await, Ok(Offset(0)));
+    assert_eq!(log.retain(Vec::new(), Offset(200), crate::permit()).await, Ok(false));
 
     assert_eq!(log.follow_log_start(Offset(88)).await, Ok(Offset(88)));
     let commands = b.meta.sent.lock().len();

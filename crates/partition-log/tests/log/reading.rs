@@ -145,7 +145,7 @@ async fn what_is_trimmed_is_a_gap_and_its_ledgers_go() {
     let log = c.serve(&b).await;
     let end = fill(&c, &b, &log).await;
     let to = Offset(end / 2);
-    assert_eq!(log.advance_log_start(to).await.unwrap(), to);
+    assert_eq!(log.advance_log_start(to, crate::permit()).await.unwrap(), to);
     assert_eq!(log.describe().ledgers, 2);
     let r = log.read(Offset(3), 100).await.unwrap();
     let gap = r.gap.unwrap();
@@ -154,7 +154,7 @@ async fn what_is_trimmed_is_a_gap_and_its_ledgers_go() {
     let earliest = log.list_offset(OffsetSpec::Earliest).await.unwrap().unwrap();
     assert_eq!(earliest.offset, to);
     // Up to the end of the closed ledgers only: what the open one has, the quorum does not know.
-    assert!(log.advance_log_start(Offset(end + 100)).await.unwrap() <= Offset(end));
+    assert!(log.advance_log_start(Offset(end + 100), crate::permit()).await.unwrap() <= Offset(end));
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,7 +174,7 @@ async fn the_newest_snapshot_is_never_trimmed() {
     c.hold_adds(false);
     assert!(lost.await.is_err());
     assert_eq!((log.describe().ledgers, log.high_watermark()), (2, Offset(1)));
-    log.advance_log_start(Offset(1)).await.unwrap();
+    log.advance_log_start(Offset(1), crate::permit()).await.unwrap();
     log.release().await;
     let fourth = c.broker(4);
     let log = c.serve(&fourth).await;
@@ -182,7 +182,7 @@ async fn the_newest_snapshot_is_never_trimmed() {
     assert!(o.duplicate);
     // With a snapshot in the open ledger the older ones may go.
     produce(&log, "b").await;
-    assert_eq!(log.advance_log_start(Offset(2)).await.unwrap(), Offset(2));
+    assert_eq!(log.advance_log_start(Offset(2), crate::permit()).await.unwrap(), Offset(2));
     assert_eq!(log.describe().ledgers, 1);
 }
 
@@ -211,7 +211,7 @@ async fn the_first_record_of_a_time_is_found_whatever_the_order_of_timestamps() 
     }
     // Below the log start nothing is found, even when the largest timestamp was there.
     log.produce(vec![batch_at(&["old"], None, 5)]).await.unwrap();
-    log.advance_log_start(Offset(40)).await.unwrap();
+    log.advance_log_start(Offset(40), crate::permit()).await.unwrap();
     let expected = all.iter().find(|(o, t)| *o >= 40 && *t >= NOW_MS + 3);
     assert_eq!(at(NOW_MS + 3).await.map(|l| l.offset.0), expected.map(|(o, _)| *o));
 }

@@ -126,16 +126,16 @@ async fn records_are_deleted_up_to_any_offset_and_only_forwards() {
     log.set_config(config(None, Some(i64::MAX)));
     fill(&b, &log, 2).await;
     let end = log.high_watermark();
-    let beyond = log.delete_records(Offset(end.0 + 1)).await.unwrap_err();
+    let beyond = log.delete_records(Offset(end.0 + 1), crate::permit()).await.unwrap_err();
     assert!(matches!(beyond, FetchError::OutOfRange { high_watermark, .. } if high_watermark == end));
-    assert_eq!(log.delete_records(Offset(5)).await.unwrap(), Offset(5));
-    assert_eq!(log.delete_records(Offset(5)).await.unwrap(), Offset(5), "again: success");
-    assert_eq!(log.delete_records(Offset(2)).await.unwrap(), Offset(5), "never back");
+    assert_eq!(log.delete_records(Offset(5), crate::permit()).await.unwrap(), Offset(5));
+    assert_eq!(log.delete_records(Offset(5), crate::permit()).await.unwrap(), Offset(5), "again: success");
+    assert_eq!(log.delete_records(Offset(2), crate::permit()).await.unwrap(), Offset(5), "never back");
     let r = log.read(Offset(0), 1).await.unwrap();
     assert_eq!(r.gap.map(|g| (g.kind, g.to)), Some((GapKind::Trimmed, Offset(5))));
     // All of it, with no ledger open: the state of the producers gets one.
     tick_until(&b, &log, "an idle close", || log.describe().open_ledger.is_none()).await;
-    assert_eq!(log.delete_records(end).await.unwrap(), end);
+    assert_eq!(log.delete_records(end, crate::permit()).await.unwrap(), end);
     let view = c.quorum.view(c.partition);
     assert_eq!((view.partition.log_start, view.ledgers.len()), (end, 1));
     assert_eq!(produce(&log, "x").await, end, "offsets go on");
@@ -181,7 +181,7 @@ async fn bug_53_automq_205_an_owner_that_was_replaced_trims_nothing() {
     let end = next.high_watermark();
     old.set_config(config(Some(1), None));
     tick_until(&a, &old, "the old owner notices", || old.state() == LogState::Dropped).await;
-    assert_eq!(old.delete_records(end).await.unwrap_err(), FetchError::NotOwner);
+    assert_eq!(old.delete_records(end, crate::permit()).await.unwrap_err(), FetchError::NotOwner);
     assert_eq!(c.quorum.view(c.partition).partition.log_start, Offset(0));
     assert_eq!(c.dump(&next).await.len(), usize::try_from(end.0).unwrap());
 }

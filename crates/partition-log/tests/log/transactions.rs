@@ -391,14 +391,14 @@ async fn retention_stops_at_an_open_transaction_and_keeps_its_abort() {
     fill(&b, &log, 3, 10, &mut Map::new()).await;
     let second = open.write(&log, "lost-2").await.unwrap();
     put(&log, "k", Some("after")).await;
-    assert!(matches!(log.delete_records(second).await, Err(FetchError::Unavailable(_))));
+    assert!(matches!(log.delete_records(second, crate::permit()).await, Err(FetchError::Unavailable(_))));
     log.set_config(Arc::new(TopicConfig { retention_bytes: Some(1), ..config(CleanupPolicy::Delete) }));
     tick_until(&b, &log, "retention", || log.log_start() > Offset(0)).await;
     assert_eq!(log.log_start(), first);
 
     log.set_config(Arc::new(config(CleanupPolicy::Delete)));
     open.end(&log, false).await;
-    assert_eq!(log.delete_records(second).await, Ok(second));
+    assert_eq!(log.delete_records(second, crate::permit()).await, Ok(second));
     assert_eq!(values(&c.serve(&c.broker(2)).await, ReadCommitted).await, ["after"]);
 }
 

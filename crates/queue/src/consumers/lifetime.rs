@@ -50,8 +50,7 @@ impl Queue {
     #[must_use]
     pub fn is_abandoned(&self, options: &Options) -> bool {
         self.consumers.roster.abandoned
-            && !options.held
-            && (options.auto_delete || options.expires_ms.is_some())
+            && (options.enforces_auto_delete() || options.enforced_expiry_ms().is_some())
     }
 
     /// Abandons a queue that has been unused for too long, and returns [`Self::is_abandoned`]. The time starts at the first call.
@@ -94,7 +93,7 @@ impl Queue {
 
     pub(super) fn consumers_left(&mut self, options: &Options, now: Now) {
         self.consumers.used_at = Some(now.mono);
-        if options.auto_delete && !options.held && self.consumer_count() == 0 {
+        if options.enforces_auto_delete() && self.consumer_count() == 0 {
             self.consumers.record(RosterChange::Abandoned(true));
         }
     }

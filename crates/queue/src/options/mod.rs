@@ -5,7 +5,11 @@ pub mod keys;
 mod parse;
 mod table;
 
-use tidemill_types::{Settings, TopicName, hold::RESTORE_HOLD};
+use tidemill_types::{
+    Settings, TopicName,
+    gate::{Cause, Guard, Permit},
+    hold::RESTORE_HOLD,
+};
 
 pub use self::{
     deletions::{deletions, deletions_under},
@@ -179,14 +183,25 @@ impl Options {
         self.dead_letter_expired && self.has_dead_letters()
     }
 
+    /// Asks the gate whether these settings may remove messages for `cause`.
+    #[must_use]
+    pub fn permit(&self, cause: Cause) -> Option<Permit> {
+        Guard::of_settings(self.held).permit(cause).ok()
+    }
+
     /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
     pub(crate) fn ttl_at(&self, append_ms: i64) -> Option<u64> {
-        self.earlier.ttl_ms(append_ms, self.ttl_ms.filter(|_| !self.held)?)
+        self.earlier.ttl_ms(append_ms, self.ttl_ms?, self.permit(Cause::Expiry)?)
     }
 
     /// How long the queue may be unused now before it is deleted.
     pub(crate) fn enforced_expiry_ms(&self) -> Option<u64> {
-        self.expires_ms.filter(|_| !self.held)
+        self.permit(Cause::Expiry)?.cover(self.expires_ms)
+    }
+
+    /// Whether the queue is deleted now if its last consumer leaves.
+    pub(crate) fn enforces_auto_delete(&self) -> bool {
+        self.permit(Cause::Expiry).is_some_and(|permit| permit.cover(self.auto_delete))
     }
 
     /// Whether delivery number `delivery` of a message follows a failed one, and is the last that the limit allows.

@@ -6,6 +6,8 @@
 
 use roaring::RoaringTreemap;
 
+use tidemill_types::gate;
+
 use super::PartitionQueue;
 use crate::{
     Now,
@@ -33,7 +35,7 @@ impl PartitionQueue {
 
     /// Removes as many of these messages as one event can list, and returns their number. Without `from_move`, it spares those
     /// of the current move.
-    pub fn purge_moving(&mut self, moving: &Moving, from_move: bool, now: Now) -> u64 {
+    pub fn purge_moving(&mut self, moving: &Moving, from_move: bool, now: Now, _: gate::Permit) -> u64 {
         let left = &moving.0 & &self.backlog.live;
         let offsets: Vec<u64> =
             left.iter().filter(|offset| from_move || !self.is_in_move(*offset)).take(MAX_ITEMS).collect();
@@ -45,7 +47,7 @@ impl PartitionQueue {
     }
 
     /// Removes a message if it is in the current move, and returns whether it did.
-    pub fn delete_from_move(&mut self, offset: u64, now: Now) -> bool {
+    pub fn delete_from_move(&mut self, offset: u64, now: Now, _: gate::Permit) -> bool {
         let is_found = self.is_in_move(offset) && self.contains(offset);
         if is_found {
             self.abandon(vec![offset], now);

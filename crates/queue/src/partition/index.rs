@@ -2,6 +2,8 @@
 
 use std::{ops::Range, time::Duration};
 
+use tidemill_types::gate;
+
 use super::PartitionQueue;
 use crate::{
     Message, Now, Options, Reason,
@@ -95,14 +97,14 @@ impl PartitionQueue {
 
     /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
     /// as messages. Those of the current move are left to [`Self::purge_moving`].
-    pub fn purge(&mut self, before: u64, now: Now) -> u64 {
+    pub fn purge(&mut self, before: u64, now: Now, _: gate::Permit) -> u64 {
         let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         self.truncate(before, true, now);
         had - self.backlog.live.len() + unread
     }
 
     /// As [`Self::purge`], but it spares the messages that are leased or wait to be moved. Needs feature level 13.
-    pub fn purge_waiting(&mut self, before: u64, now: Now) -> u64 {
+    pub fn purge_waiting(&mut self, before: u64, now: Now, _: gate::Permit) -> u64 {
         let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {
             self.record(Change::Cleared { before }, now);

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use tidemill_types::gate;
+
 use super::PartitionQueue;
 use crate::{
     Now, Reason,
@@ -143,7 +145,7 @@ impl PartitionQueue {
     ///
     /// # Errors
     /// Why the message stays; nothing has changed.
-    pub fn delete(&mut self, offset: u64, now: Now) -> Result<(), SkipReason> {
+    pub fn delete(&mut self, offset: u64, now: Now, _: gate::Permit) -> Result<(), SkipReason> {
         let is_given_up = self.reason(offset).is_some_and(|reason| !matches!(reason, Reason::Redrive { .. }));
         if !is_given_up || self.is_in_move(offset) {
             self.check_waiting(offset)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tidemill_types::PartitionId;
+use tidemill_types::{PartitionId, gate};
 
 use super::PartitionQueue;
 use crate::{
@@ -108,7 +108,7 @@ impl Options {
     /// [`Self::on_overflow`], or `None` while a restore holds the queue.
     #[must_use]
     pub fn enforced_overflow(&self) -> Option<Overflow> {
-        self.on_overflow().filter(|_| !self.held)
+        self.permit(gate::Cause::LengthLimit)?.cover(self.on_overflow())
     }
 
     /// Whether a message that a limit removes becomes a dead letter instead of being dropped.
@@ -127,7 +127,8 @@ impl Queue {
 
     /// Removes what exceeds the limits.
     pub(crate) fn limit_length(&mut self, options: &Options, now: Now) {
-        let Some(overflow) = options.enforced_overflow() else { return };
+        let Some(overflow) = options.on_overflow() else { return };
+        let Some(permit) = options.permit(gate::Cause::LengthLimit) else { return };
         let mut excess = self.length().minus(options.length_limit());
         if self.awaits_credit(excess != Length::default(), options, now) {
             return;
@@ -159,7 +160,7 @@ impl Queue {
         }
         for (id, offsets) in removed {
             if let Some(partition) = self.partitions.get_mut(&id) {
-                partition.overflow(&offsets, options, now);
+                partition.overflow(&offsets, options, now, permit);
             }
         }
     }
@@ -181,7 +182,9 @@ impl PartitionQueue {
         if options.has_length_limit() {
             self.arrived_from = self.arrived_from.or(messages.first().map(|m| m.offset));
             let refused: Vec<u64> = messages.iter().filter(|m| m.refused).map(|m| m.offset).collect();
-            self.overflow(&refused, options, now);
+            if let Some(permit) = options.permit(gate::Cause::LengthLimit) {
+                self.overflow(&refused, options, now, permit);
+            }
         }
     }
 
@@ -212,7 +215,7 @@ impl PartitionQueue {
         taken
     }
 
-    fn overflow(&mut self, offsets: &[u64], options: &Options, now: Now) {
+    fn overflow(&mut self, offsets: &[u64], options: &Options, now: Now, _: gate::Permit) {
         for offsets in offsets.chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
             let change = match options.dead_letters_overflow() {
                 true => Change::Marked { reason: Reason::Overflow, error: None, offsets },

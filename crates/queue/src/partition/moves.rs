@@ -1,7 +1,7 @@
 //! Moves messages to another topic exactly once: mark them, store the batch's identity, append it, and remove them.
 
 use roaring::RoaringTreemap;
-use tidemill_types::{PartitionId, TopicId};
+use tidemill_types::{PartitionId, TopicId, gate};
 
 use super::PartitionQueue;
 use crate::{
@@ -85,7 +85,7 @@ impl PartitionQueue {
     }
 
     /// Drops dead letters that have nowhere to go, and counts each under the reason for which it was given up.
-    pub fn drop_pending(&mut self, offsets: &[u64], now: Now) {
+    pub fn drop_pending(&mut self, offsets: &[u64], now: Now, _: gate::Permit) {
         for &offset in offsets {
             let cause = match self.reason(offset).filter(|_| !self.is_in_move(offset)) {
                 Some(Reason::MaxDeliveries) => Cause::DeliveryLimit,

@@ -1,5 +1,7 @@
 //! Acknowledges, releases, rejects and extends.
 
+use tidemill_types::gate;
+
 use super::PartitionQueue;
 use crate::{
     Action, MAX_LEASE_MS, Now, Options, Reason, SettleError,
@@ -130,7 +132,9 @@ impl PartitionQueue {
         let count = self.deliveries.get(&offset).map_or(0, |delivery| delivery.count);
         count >= max
             && (options.has_dead_letters()
-                || (!options.held && options.earlier.allow_drop(self.backlog.append_ms(offset), count)))
+                || options.permit(gate::Cause::DeliveryLimit).is_some_and(|permit| {
+                    options.earlier.allow_drop(self.backlog.append_ms(offset), count, permit)
+                }))
     }
 
     pub(super) fn give_up(

@@ -31,7 +31,7 @@ fn every_outcome(stores_tally: bool) -> World {
         queue.discard(&[4], now);
     });
     w.pass(10);
-    assert_eq!(w.run(|queue, _, now| queue.purge(7, now)), 1);
+    assert_eq!(w.run(|queue, _, now| queue.purge(7, now, crate::permit())), 1);
     w.run(|queue, _, now| queue.skip_unreadable(11..13, now));
     w.run(|queue, _, now| queue.trim(113, now));
     w.end = 113;
@@ -77,7 +77,7 @@ fn without_a_stored_tally_the_counts_still_add_up() {
         assert_eq!((counts.totals.dropped, counts.tally.accepted, counts.accounted()), (107, 109, 109));
     }
     w.run(|queue, _, now| queue.store_tally(now));
-    assert_eq!(w.run(|queue, _, now| queue.purge(116, now)), 3);
+    assert_eq!(w.run(|queue, _, now| queue.purge(116, now, crate::permit())), 3);
     for counts in after_failovers(&mut w) {
         assert_eq!((counts.tally.purged, counts.tally.accepted, counts.accounted()), (3, 111, 111));
     }

@@ -211,7 +211,7 @@ fn a_purged_message_gives_its_credit_back() {
     let (mut w, mut a) = (World::new(false, &[]), Broker::new(1));
     a.consume(&mut w, 1, PLAIN, 1);
     send(&mut w, 2);
-    w.run(|queue, _, now| queue.purge(1, now));
+    w.run(|queue, _, now| queue.purge(1, now, crate::permit()));
     assert_eq!(a.offsets(&mut w, 1), [1]);
 }
 

@@ -19,7 +19,7 @@ fn a_dead_letter_that_reaches_nothing_is_dropped_for_its_own_reason() {
 
     for _ in 0..2 {
         w.run(|queue, _, now| queue.end_without_move(vec![0], now));
-        w.run(|queue, _, now| queue.drop_pending(&[1, 2], now));
+        w.run(|queue, _, now| queue.drop_pending(&[1, 2], now, crate::permit()));
     }
     w.fail_over();
     let Counts { totals, tally, moving, .. } = w.queue().counts();

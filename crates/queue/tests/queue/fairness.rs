@@ -76,7 +76,7 @@ fn a_group_keeps_its_place_only_if_no_delivery_of_its_head_counts() {
 fn a_purge_removes_the_groups_that_have_come_back() {
     let mut w = queue_of(&[1, 2]);
     work(&mut w, 2, &[0, 1], release);
-    assert_eq!(w.run(|queue, _, now| queue.purge(1, now)), 1);
+    assert_eq!(w.run(|queue, _, now| queue.purge(1, now, crate::permit())), 1);
     assert_eq!(work(&mut w, 1, &[], release), [1]);
     assert_eq!(w.run(|queue, options, _| queue.next_priority(options)), None);
 }

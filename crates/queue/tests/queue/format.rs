@@ -31,7 +31,7 @@ fn every_kind_of_event_has_its_bytes() {
     w.run(|queue, _, now| queue.mark(1, Reason::Redrive { topic: TopicId(5), queue: 6 }, now));
     w.pass(60);
     w.settle(grants[0], Action::Acknowledge).unwrap();
-    w.run(|queue, _, now| queue.purge(4, now));
+    w.run(|queue, _, now| queue.purge(4, now, crate::permit()));
     w.log.push(w.store.close(&w.name, PARTITION).unwrap().encode().unwrap());
 
     let found: Vec<String> = w.log.iter().map(|bytes| hex(bytes)).collect();

@@ -9,7 +9,7 @@ fn pause(w: &mut World, paused: bool) -> bool {
 }
 
 fn delete(w: &mut World, offset: u64) -> Result<(), SkipReason> {
-    w.run(|queue, _, now| queue.delete(offset, now))
+    w.run(|queue, _, now| queue.delete(offset, now, crate::permit()))
 }
 
 /// Offset 0 is leased, 1 was rejected, 2 is delayed and 3 is available.

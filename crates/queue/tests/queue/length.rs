@@ -64,7 +64,7 @@ fn a_limit_in_bytes_counts_the_bodies_that_wait() {
     let next = w.receive(1);
     w.settle(next[0], Action::Acknowledge).unwrap();
     fail_over_twice(&mut w);
-    w.run(|queue, _, now| queue.purge(4, now));
+    w.run(|queue, _, now| queue.purge(4, now, crate::permit()));
     assert_eq!(w.whole().length(), Length::default());
 }
 
@@ -102,7 +102,11 @@ fn a_purge_can_spare_leased_messages() {
     let leased = w.receive(2);
     w.settle(leased[1], RELEASE).unwrap();
     w.end += 2;
-    assert_eq!(w.run(|queue, _, now| queue.purge_waiting(6, now)), 5, "two of them were not read yet");
+    assert_eq!(
+        w.run(|queue, _, now| queue.purge_waiting(6, now, crate::permit())),
+        5,
+        "two of them were not read yet"
+    );
     fail_over_twice(&mut w);
     w.settle(leased[0], RELEASE).unwrap();
     assert_eq!((offsets(&w.receive(9)), w.queue().counts().tally.purged), (vec![0], 5));

@@ -26,3 +26,10 @@ mod spreading;
 mod sweep;
 mod time_jumps;
 mod world;
+
+use tidemill_types::gate::{Cause, Guard, Permit};
+
+/// The permit for a request to an object that nothing guards.
+fn permit() -> Permit {
+    Guard::default().permit(Cause::Request).unwrap()
+}

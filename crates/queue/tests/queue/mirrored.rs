@@ -67,7 +67,7 @@ fn the_same_offsets_cause_no_write_and_fewer_are_refused() {
 fn settled_offsets_count_neither_as_unread_nor_as_purged() {
     let mut world = standby();
     assert_eq!([0, 3, 7, 9].map(|end| world.queue().unread_before(end)), [0, 1, 3, 4]);
-    assert_eq!(world.run(|queue, _, now| queue.purge(9, now)), 4);
+    assert_eq!(world.run(|queue, _, now| queue.purge(9, now, crate::permit())), 4);
 }
 
 #[test]

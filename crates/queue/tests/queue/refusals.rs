@@ -30,7 +30,7 @@ fn a_refused_dead_letter_is_skipped_and_blocks_its_group_until_it_is_deleted() {
     assert_eq!((pending(&mut w), w.receive(1)), (vec![1], vec![]));
     w.queue().set_aside(&[1]);
     assert!(!w.queue().has_movable());
-    assert_eq!(w.run(|queue, _, now| queue.delete(0, now)), Ok(()));
+    assert_eq!(w.run(|queue, _, now| queue.delete(0, now, crate::permit())), Ok(()));
     assert!(!w.queue().has_movable());
     assert_eq!(offsets(&w.receive(1)), [2]);
     w.queue().retry_moves();
@@ -44,7 +44,7 @@ fn a_refusal_does_not_end_a_move_that_was_sent_before() {
         let (mut w, begun) = moving();
         repeat(&mut w);
         assert!(!w.run(|queue, _, now| queue.refuse_move(&begun, now)));
-        assert_eq!(w.run(|queue, _, now| queue.delete(0, now)), Err(SkipReason::Moving));
+        assert_eq!(w.run(|queue, _, now| queue.delete(0, now, crate::permit())), Err(SkipReason::Moving));
     }
 }
 
@@ -60,7 +60,7 @@ fn copies_are_remembered_only_while_their_message_is_marked() {
     assert_eq!(copied(&mut w), [true, true, false]);
     w.run(|queue, _, now| queue.cancel_move(0, now));
     assert_eq!(copied(&mut w), [false, true, false]);
-    w.run(|queue, _, now| queue.purge(3, now));
+    w.run(|queue, _, now| queue.purge(3, now, crate::permit()));
     assert_eq!(copied(&mut w), [false; 3]);
 }
 
@@ -71,16 +71,19 @@ fn a_move_ends_with_the_last_of_its_messages_that_is_removed() {
     let begun = Move { offsets: vec![0, 1], ..first.clone() };
     assert!(w.run(|queue, _, now| queue.refuse_move(&first, now) && queue.begin_move(begun.clone(), now)));
     assert_eq!(
-        [2, 0, 0].map(|o| w.run(|queue, _, now| queue.delete_from_move(o, now))),
+        [2, 0, 0].map(|o| w.run(|queue, _, now| queue.delete_from_move(o, now, crate::permit()))),
         [false, true, false]
     );
     w.fail_over();
     assert_eq!((w.queue().current_move().cloned(), pending(&mut w)), (Some(begun.clone()), vec![1]));
     assert_eq!(offsets(&w.receive(1)), [2]);
 
-    assert_eq!(w.run(|queue, _, now| queue.purge(3, now)), 1);
+    assert_eq!(w.run(|queue, _, now| queue.purge(3, now, crate::permit())), 1);
     let left = w.queue().moving_before(3).unwrap();
-    assert_eq!([false, true].map(|all| w.run(|queue, _, now| queue.purge_moving(&left, all, now))), [0, 1]);
+    assert_eq!(
+        [false, true].map(|all| w.run(|queue, _, now| queue.purge_moving(&left, all, now, crate::permit()))),
+        [0, 1]
+    );
     w.run(|queue, _, now| queue.end_move(&begun, true, now));
     w.fail_over();
     let counts = w.queue().counts();

@@ -10,7 +10,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_queue::keys;
-use tidemill_types::{GroupName, GroupRecord, Settings, TopicId, Version, meta::QueueChange};
+use tidemill_types::{GroupName, GroupRecord, Settings, Version, meta::QueueChange};
 
 use super::{QueueAdmin, delete::rejected};
 use crate::{
@@ -31,11 +31,11 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 const OVERDUE_MS: u64 = 10_000;
 
 impl QueueAdmin {
-    /// Deletes the queue and `topic` if the conditions hold, and returns the number of messages that were waiting.
+    /// Deletes the queue if the conditions hold, and returns the number of messages that were waiting.
     pub(super) async fn delete_checked(
         &self,
         ctx: &RequestContext,
-        (queue, topic): (&Definition, Option<TopicId>),
+        (queue, removal): (&Definition, super::delete::Removal),
         conditions: DeleteConditions,
     ) -> Result<u64, RequestError> {
         // A queue that is in use is usually refused here, without a pause for its clients.
@@ -50,7 +50,7 @@ impl QueueAdmin {
             self.calls.wait_for_brokers(brief.deadline).await?;
             let waiting = self.check_conditions(brief, queue.name(), conditions).await?;
             let marked = Version(queue.record.version.0 + 1);
-            self.remove_stored(brief, queue, topic, Some(marked)).await.map(|()| waiting)
+            self.remove_stored(brief, queue, removal, Some(marked)).await.map(|()| waiting)
         };
         let deleted = deletion.await;
         if deleted.is_err() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode, GroupName, TopicId, Version,
+    gate::Permit,
     meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
 };
 
@@ -26,6 +27,14 @@ use crate::{
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a deletion without conditions waits for the number of messages.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The deletion of a stored queue that has passed the gate.
+#[derive(Clone, Copy)]
+pub(super) struct Removal {
+    /// The topic that is deleted with it.
+    topic: Option<TopicId>,
+    permit: Permit,
+}
 
 pub(super) fn rejected(name: &GroupName, action: &str, rejection: &Rejection) -> RequestError {
     match rejection {
@@ -70,13 +79,13 @@ impl QueueAdmin {
             if queue.is_temporary() {
                 return self.delete_temporary(ctx, &queue, conditions).await;
             }
-            let topic = self.prepare_deletion(ctx, &queue).await?;
+            let removal = self.prepare_deletion(ctx, &queue).await?;
             let waiting = if conditions == DeleteConditions::default() {
                 let waiting = self.count_briefly(ctx, queue.name()).await;
-                self.remove_stored(ctx, &queue, topic, None).await?;
+                self.remove_stored(ctx, &queue, removal, None).await?;
                 waiting
             } else {
-                self.delete_checked(ctx, (&queue, topic), conditions).await?
+                self.delete_checked(ctx, (&queue, removal), conditions).await?
             };
             self.forget_deleted(ctx, queue.name()).await;
             Ok(waiting)
@@ -139,24 +148,24 @@ impl QueueAdmin {
         if queue.is_temporary() {
             return self.delete_temporary(ctx, queue, DeleteConditions::default()).await.map(drop);
         }
-        let topic = self.prepare_deletion(ctx, queue).await?;
-        self.remove_stored(ctx, queue, topic, None).await?;
+        let removal = self.prepare_deletion(ctx, queue).await?;
+        self.remove_stored(ctx, queue, removal, None).await?;
         self.forget_deleted(ctx, name).await;
         Ok(())
     }
 
-    /// Checks that the caller may delete a stored queue, and lets its dead letters leave. Returns the topic that is deleted with it.
+    /// Checks that the caller may delete a stored queue, and lets its dead letters leave.
     async fn prepare_deletion(
         &self,
         ctx: &RequestContext,
         queue: &Definition,
-    ) -> Result<Option<TopicId>, RequestError> {
+    ) -> Result<Removal, RequestError> {
         let name = queue.name();
         if self.configs.name_usage(ctx, name).await?.0 {
             let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
             return Err(RequestError::new(ErrorCode::GroupClaimed, why));
         }
-        self.catalog.check_queue_unprotected(queue)?;
+        let permit = self.metadata.permit_queue_deletion(&queue.record, self.catalog.has_own_topic(queue))?;
         let topic = queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
         if topic.is_some() {
             authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
@@ -164,7 +173,7 @@ impl QueueAdmin {
         if queue.options.dead_letter_exchange.is_some() {
             self.calls.await_dead_letters(ctx, name).await;
         }
-        Ok(topic)
+        Ok(Removal { topic, permit })
     }
 
     /// Removes a stored queue and `topic` from the metadata. `version` needs feature level 13.
@@ -172,13 +181,13 @@ impl QueueAdmin {
         &'a self,
         ctx: &'a RequestContext,
         queue: &'a Definition,
-        topic: Option<TopicId>,
+        Removal { topic, permit }: Removal,
         version: Option<Version>,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let (name, id) = (queue.name(), queue.options.id);
             if self.metadata.feature_level(ctx).await? < QUEUE_CHANGES_LEVEL {
-                return self.delete_in_steps(ctx, name, topic).await;
+                return self.delete_in_steps(ctx, name, topic, permit).await;
             }
             let action = format!("delete queue {name}");
             let change = QueueChange::Delete { name: name.clone(), id, topic, version };
@@ -200,17 +209,18 @@ impl QueueAdmin {
         ctx: &RequestContext,
         name: &GroupName,
         topic: Option<TopicId>,
+        permit: Permit,
     ) -> Result<(), RequestError> {
         // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
         if let Some(topic) = topic {
-            match self.admin.remove_topic(ctx, name.as_str(), topic).await {
+            match self.admin.remove_topic(ctx, name.as_str(), topic, permit).await {
                 Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
                     return Err(e);
                 }
                 _ => {}
             }
         }
-        let removed = self.groups.store_group_config(ctx, name.clone(), None, None).await;
+        let removed = self.groups.delete_group_config(ctx, name.clone(), None, permit).await;
         removed.map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(name) } else { e })?;
         self.metadata.refresh_metadata(ctx).await
     }

@@ -4,12 +4,13 @@ use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, deletions, keys, visible_settings};
-use tidemill_types::{GroupConfig, GroupName, Settings, TopicConfig, protection::TOPIC_KEY};
+use tidemill_types::{GroupConfig, GroupName, Settings, TopicConfig, gate::Cause, protection::TOPIC_KEY};
 
 use super::{QueueAdmin, stored::topic_config};
 use crate::{
     access::{RequestContext, keep_protection},
     error::RequestError,
+    metadata::gate,
     queues::catalog::{policy::with_policies, restored::had_cleanup},
 };
 
@@ -62,7 +63,9 @@ impl QueueAdmin {
             let changes = with_protection(&topic.config, topic_config(overrides));
             self.admin.admit_config(ctx, name, &changes).await?;
             let config = self.admin.validate_topic_changes(topic.config.clone(), &changes)?;
-            self.catalog.confirm_topic(ctx, &topic, config, false).await
+            let guard = self.metadata.topic_guard(Some(ctx), &topic, &config);
+            let permit = gate::permit("reclaim topic", &guard, Cause::Reinstatement)?;
+            self.catalog.confirm_topic(ctx, &topic, config, false, permit).await
         })
     }
 

@@ -3,13 +3,13 @@
 mod command;
 pub(super) mod definition;
 pub(super) mod flows;
+mod gate;
 pub(super) mod grants;
 mod levels;
 mod lookup;
 mod mirrored;
 mod owner;
 pub(super) mod policy;
-mod protection;
 mod reach;
 mod read_only;
 pub(super) mod redact;

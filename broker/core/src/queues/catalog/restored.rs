@@ -6,8 +6,12 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::envelope::cleanup_digest;
 use tidemill_topic_config::{Defaults, deletions};
 use tidemill_types::{
-    ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord, hold::RESTORE_HOLD, meta::Command,
-    rebuild::FORMER_CLEANUP, restore::RestoreCommand,
+    ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord,
+    gate::{Cause, Guard, Permit},
+    hold::RESTORE_HOLD,
+    meta::Command,
+    rebuild::FORMER_CLEANUP,
+    restore::RestoreCommand,
 };
 
 use super::Catalog;
@@ -27,11 +31,12 @@ impl Catalog {
         !deletions(declared, actual, Defaults::new(self.node.config().retention_ms)).is_empty()
     }
 
-    /// Whether a restore holds the topic, or one of the queues that decide which of its records are needed.
-    pub(in crate::queues) fn is_held_with_readers(&self, id: TopicId) -> bool {
-        let Some(topic) = self.metadata.mirror().table().topic(id).cloned() else { return false };
-        let Some(readers) = self.metadata.readers(topic.name.as_str()) else { return topic.config.is_held() };
-        topic.config.is_held() || readers.queues().any(|(_, options)| options.held)
+    /// Asks the gate whether a topic may free what its queues have settled. Their settings decide that too, so their holds count.
+    pub(in crate::queues) fn permit_freeing(&self, id: TopicId) -> Option<Permit> {
+        let topic = self.metadata.mirror().table().topic(id).cloned()?;
+        let readers = self.metadata.readers(topic.name.as_str()).unwrap_or_default();
+        let is_held = topic.config.is_held() || readers.queues().any(|(_, options)| options.held);
+        Guard::of_settings(is_held).permit(Cause::Acknowledgement).ok()
     }
 
     /// The live topic with this name, unless a manifest manages it.
@@ -49,13 +54,14 @@ impl Catalog {
         topic: &'a TopicRecord,
         mut config: TopicConfig,
         keeps_hold: bool,
+        _: Permit,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             for key in [FORMER_CLEANUP, RESTORE_HOLD] {
                 config.settings.set(key, None);
             }
             if keeps_hold {
-                config.settings.copy_hold(&topic.config.settings);
+                config.settings.set_held_since_ms(topic.config.settings.held_since_ms());
             }
             let command = Command::AlterTopic {
                 topic: topic.id,

@@ -49,8 +49,7 @@ impl GroupConfigs {
                 let old = self.queue_at_version(ctx, name, version).await?;
                 affects_messages = self.complete_config(ctx, name, old.as_ref(), &mut config).await?;
             }
-            let version =
-                self.groups.store_group_config(ctx, name.clone(), Some(version), Some(config)).await?;
+            let version = self.groups.store_group_config(ctx, name.clone(), Some(version), config).await?;
             if affects_messages && let Err(error) = self.update_coordinator(ctx, name).await {
                 tracing::warn!(queue = %name, %error, "the coordinator has not confirmed the queue's new settings");
             }
@@ -141,8 +140,8 @@ impl GroupConfigs {
         for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
             config.settings.set(key, Some(value.to_owned()));
         }
-        self.catalog.mark_allowed_policies(&queue.record, config)?;
-        let (old, new) = (&*queue.options, Options::stored(&config.settings));
+        let permit = self.catalog.mark_allowed_policies(&queue.record, config)?;
+        let (old, new) = (&*queue.options, permit.cover(Options::stored(&config.settings)));
         self.check_bound_topic(queue, &new)?;
         Box::pin(self.check_new_limits(ctx, queue, &new)).await?;
         if old.filter != new.filter || old.delay_ms != new.delay_ms {
@@ -224,10 +223,7 @@ impl GroupConfigs {
             let record = self.catalog.stored_definition(queue.name())?.record;
             let mut config = record.config.clone();
             config.settings.set(keys::DEDUP_SALT, Some(self.catalog.unique_number().to_string()));
-            match self
-                .groups
-                .store_group_config(ctx, record.name.clone(), Some(record.version), Some(config))
-                .await
+            match self.groups.store_group_config(ctx, record.name.clone(), Some(record.version), config).await
             {
                 Ok(_) => return self.metadata.refresh_metadata(ctx).await,
                 Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}

@@ -70,7 +70,8 @@ impl GroupConfigs {
                 if let Some(record) = self.groups.group_config(ctx, &name).await? {
                     self.check_group_deletion(record)?;
                 }
-                return self.groups.store_group_config(ctx, name, version, None).await;
+                let permit = self.metadata.permit_group_removal(ctx, &name).await?;
+                return self.groups.delete_group_config(ctx, name, version, permit).await;
             };
             let mut attempts = 0;
             loop {
@@ -78,7 +79,7 @@ impl GroupConfigs {
                 self.check_group_config(ctx, &name, &config).await?;
                 if config.mode == GroupMode::Stream {
                     let config = self.with_share_owner(ctx, &name, config).await?;
-                    return self.groups.store_group_config(ctx, name, version, Some(config)).await;
+                    return self.groups.store_group_config(ctx, name, version, config).await;
                 }
                 let current = self.metadata.mirror().table().group(&name).map_or(Version(0), |g| g.version);
                 match self.store_config(ctx, &name, version.unwrap_or(current), config.clone()).await {
@@ -224,7 +225,8 @@ impl GroupConfigs {
             match self.groups.group_config(ctx, group).await? {
                 Some(record) => {
                     self.check_group_deletion(record)?;
-                    self.groups.remove_group_config(ctx, group).await
+                    let permit = self.metadata.permit_group_removal(ctx, group).await?;
+                    self.groups.remove_group_config(ctx, group, permit).await
                 }
                 None => deleted,
             }

@@ -45,8 +45,8 @@ impl GroupConfigs {
         Box::pin(async move {
             let Ok(queue) = self.catalog.stored_definition(name) else { return Ok(()) };
             let settings = with_policies(hosts, name, &queue.record.config.settings);
-            self.catalog.check_protection(&queue.record, &settings)?;
-            match self.check_new_limits(ctx, &queue, &Options::stored(&settings)).await {
+            let permit = self.catalog.permit_change(&queue.record, &settings)?;
+            match self.check_new_limits(ctx, &queue, &permit.cover(Options::stored(&settings))).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(()),
                 checked => checked,
             }
@@ -104,14 +104,17 @@ impl GroupConfigs {
                 }
                 let Some(settings) = self.catalog.settings_for_policies(&queue.record) else { return Ok(()) };
                 // The policy was stored while the protection was being turned on. Lifting that changes the queue again.
-                if let Err(error) = self.catalog.check_protection(&queue.record, &settings) {
-                    tracing::warn!(queue = %name, %error, "a policy is not applied to a protected queue");
-                    return Ok(());
-                }
+                let permit = match self.catalog.permit_change(&queue.record, &settings) {
+                    Ok(permit) => permit,
+                    Err(error) => {
+                        tracing::warn!(queue = %name, %error, "a policy is not applied to a protected queue");
+                        return Ok(());
+                    }
+                };
                 let (id, version) = (queue.record.queue_id(), queue.record.version);
                 let change = QueueChange::Configure { name: name.clone(), id, version, settings };
                 let action = format!("apply policies to queue {name}");
-                match self.catalog.change_queue(ctx, &action, change).await? {
+                match self.catalog.change_queue(ctx, &action, permit.cover(change)).await? {
                     Ok(()) => break,
                     Err(Rejection::VersionMismatch { .. } | Rejection::NotFound { .. })
                         if attempts < ATTEMPTS => {}

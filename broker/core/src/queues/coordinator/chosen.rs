@@ -70,17 +70,17 @@ impl Coordinator {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
         let options = queue.options.clone();
         let from_move = self.mover.can_remove_from_moves(ctx).await?;
-        self.metadata.confirm_messages_unprotected(ctx, "delete messages of", name).await?;
+        let permit = self.metadata.current_permit_on_queue(ctx, "delete messages of", name).await?;
         let deleted = self.mover.update_between_moves(ctx, &activity, move |store, name, now| {
             if let Some(state) = store.queue_mut(name) {
                 state.advance(&options, now);
             }
             let delete = |position: Position| {
                 let partition = store.partition_mut(name, position.partition).ok_or(SkipReason::Gone)?;
-                if from_move && partition.delete_from_move(position.offset, now) {
+                if from_move && partition.delete_from_move(position.offset, now, permit) {
                     return Ok(());
                 }
-                partition.delete(position.offset, now)
+                partition.delete(position.offset, now, permit)
             };
             positions.into_iter().map(delete).collect::<Outcomes>()
         });

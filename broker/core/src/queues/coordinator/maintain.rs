@@ -82,7 +82,7 @@ impl Coordinator {
         name: &GroupName,
         scope: PurgeScope,
     ) -> Result<u64, RequestError> {
-        self.metadata.confirm_messages_unprotected(ctx, "purge", name).await?;
+        let permit = self.metadata.current_permit_on_queue(ctx, "purge", name).await?;
         self.wait_for_transactions(ctx, name, "purge").await?;
         if self.needs_truncation(ctx, name).await? {
             if scope == PurgeScope::Waiting {
@@ -95,16 +95,16 @@ impl Coordinator {
         let metadata = self.metadata.clone();
         let first_step = move |store: &mut Store, name: &GroupName, now: Now| {
             // The queue may have become protected while it caught up.
-            let is_protected = metadata.check_messages_unprotected("purge", name).is_err();
-            if is_protected || ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
+            let permit = metadata.permit_on_queue("purge", name).ok()?;
+            if ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
                 return None;
             }
             let (mut purged, mut left) = (0, Vec::new());
             for (id, end) in ends {
                 let partition = store.partition_mut(name, id)?;
                 purged += match scope {
-                    PurgeScope::All => partition.purge(end, now),
-                    PurgeScope::Waiting => partition.purge_waiting(end, now),
+                    PurgeScope::All => partition.purge(end, now, permit),
+                    PurgeScope::Waiting => partition.purge_waiting(end, now, permit),
                 };
                 left.extend(partition.moving_before(end).map(|moving| (id, moving)));
             }
@@ -115,7 +115,7 @@ impl Coordinator {
             PurgeScope::Waiting => activity.update(ctx.deadline, first_step).await?,
         };
         let Some((purged, left)) = done else {
-            self.metadata.check_messages_unprotected("purge", name)?;
+            let _permit = self.metadata.permit_on_queue("purge", name)?;
             return Err(RequestError::not_ready("the queue is being opened"));
         };
         let may_remove_moving =
@@ -133,7 +133,7 @@ impl Coordinator {
             }
         }
         let (removed, stuck) =
-            Box::pin(self.mover.purge_left(ctx, activity, &left)).await.map_err(stopped)?;
+            Box::pin(self.mover.purge_left(ctx, activity, &left, permit)).await.map_err(stopped)?;
         if stuck > 0 && scope == PurgeScope::All {
             let why = format!(
                 "their destination does not respond, and removing them needs feature level {MOVES_LEVEL}"

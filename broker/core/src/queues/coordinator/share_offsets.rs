@@ -76,11 +76,11 @@ impl Coordinator {
         for ((_, start), [first, end]) in starts.iter_mut().zip(found.as_chunks::<2>().0) {
             *start = (*start).min(unsigned(end.clone()?)).max(unsigned(first.clone()?));
         }
-        self.metadata.confirm_messages_unprotected(ctx, "reset the offsets of", name).await?;
+        let permit = self.metadata.current_permit_on_queue(ctx, "reset the offsets of", name).await?;
         let opening = activity.opening(&queue);
         let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
             let mut records = Vec::new();
-            for (id, start) in starts {
+            for (id, start) in permit.cover(starts) {
                 records.extend(machine.store.retire(&name, id, false));
                 machine.open(&name, (id, start), opening, now);
             }

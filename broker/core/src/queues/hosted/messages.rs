@@ -197,7 +197,7 @@ mod tests {
         partition.index(&indexed, 0, 4, &Options::default(), now);
 
         partition.discard(&[2], now);
-        partition.purge(1, now);
+        partition.purge(1, now, Options::default().permit(tidemill_types::gate::Cause::Request).unwrap());
         messages.free(partition, &[2, 3]);
         assert_eq!([0, 1, 2, 3].map(|offset| messages.get(offset).is_some()), [false, true, false, true]);
         assert_eq!(used(&memory), QUEUE_BYTES as u64 + 2_000);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_queue::{Moving, Store};
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_types::{GroupName, PartitionId, gate::Permit};
 
 use super::{Mover, wait::move_deadline};
 use crate::{access::RequestContext, error::RequestError, queues::machines::activity::Activity};
@@ -49,13 +49,15 @@ impl Mover {
         ctx: &RequestContext,
         activity: &Activity,
         left: &Left,
+        permit: Permit,
     ) -> Result<(u64, u64), RequestError> {
         let (from_move, mut purged) = (self.can_remove_from_moves(ctx).await?, 0);
         loop {
             let left = left.clone();
             let step = activity.update(ctx.deadline, move |store, name, now| {
                 let removed = left.iter().find_map(|(id, moving)| {
-                    let removed = store.partition_mut(name, *id)?.purge_moving(moving, from_move, now);
+                    let removed =
+                        store.partition_mut(name, *id)?.purge_moving(moving, from_move, now, permit);
                     (removed > 0).then_some(removed)
                 });
                 (removed.unwrap_or(0), count(store, name, &left))

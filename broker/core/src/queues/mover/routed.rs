@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use tidemill_queue::{Copied, Pending, Reason};
 use tidemill_record::{HEADER_BYTES, Record as Stored};
 use tidemill_routing::{Deaths, Envelope};
-use tidemill_types::{ErrorCode, PartitionId, exchange::Destination};
+use tidemill_types::{ErrorCode, PartitionId, exchange::Destination, gate::Cause};
 
 use super::{
     letter::Letter,
@@ -96,12 +96,14 @@ impl PartitionMover<'_> {
             plan.target = plan.target.filter(|_| !plan.messages.is_empty());
             // The other copies may have taken longer than a step.
             let (ctx, metrics) = (&step_context(), &self.mover.node.metrics().exchanges);
-            if !without_move.is_empty() {
+            if !without_move.is_empty()
+                && let Some(permit) = self.queue.options.permit(Cause::UnroutedDeadLetter)
+            {
                 let ended = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
                     let (delivered, dropped): (Vec<u64>, Vec<u64>) =
                         without_move.into_iter().partition(|offset| partition.copied().any(*offset));
                     partition.end_without_move(delivered, now);
-                    partition.drop_pending(&dropped, now);
+                    partition.drop_pending(&dropped, now, permit);
                     dropped.len() as u64
                 });
                 metrics.dead_letters_unroutable.inc_by(ended.await?.unwrap_or(0));

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_runtime::TimerQueue;
-use tidemill_types::{Offset, PartitionId};
+use tidemill_types::{Offset, PartitionId, gate::Permit};
 use tokio::time::Instant;
 
 use super::{Sends, window};
@@ -110,7 +110,7 @@ async fn round(sends: &Sends, Watched { schedules, visits }: &mut Watched) {
         visits.set(id, schedule.next_visit(now, is_full));
         // A check that is due during a hold stays due.
         if log.state() == LogState::Serving
-            && !is_held(sends, &log)
+            && permit(sends, &log).is_some()
             && let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start(), is_full)
         {
             checks.push(check(sends, log, limit));
@@ -138,17 +138,15 @@ fn is_full(sends: &Sends, log: &PartitionLog) -> bool {
 
 /// C4: a recovery point that is being saved may have acknowledged messages as not acknowledged. After a restore, the settings
 /// that decide what is needed may be out of date.
-fn is_held(sends: &Sends, log: &PartitionLog) -> bool {
-    if sends.catalog.is_held_with_readers(log.id().topic) {
-        return true;
-    }
-    sends.ownership.logs().tier.holds_history()
+fn permit(sends: &Sends, log: &PartitionLog) -> Option<Permit> {
+    let is_saving = sends.ownership.logs().tier.holds_history()
         && sends
             .metadata
             .mirror()
             .table()
             .topic(log.id().topic)
-            .is_some_and(|topic| tier::is_enabled(&topic.config))
+            .is_some_and(|topic| tier::is_enabled(&topic.config));
+    if is_saving { None } else { sends.catalog.permit_freeing(log.id().topic) }
 }
 
 /// Returns the partition if it needs no further check until the next notice.
@@ -188,14 +186,12 @@ async fn free(sends: &Sends, log: &Arc<PartitionLog>, limit: Offset) -> Result<b
         let since_ms = sends.node.now_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
-    if is_held(sends, log) {
-        return Ok(false);
-    }
+    let Some(permit) = permit(sends, log) else { return Ok(false) };
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
     if floor > log.log_start() {
-        log.advance_log_start(floor).await.map_err(failed)?;
+        log.advance_log_start(floor, permit).await.map_err(failed)?;
     }
-    let has_rewritten = floor < end && log.retain(needed, end).await.map_err(failed)?;
+    let has_rewritten = floor < end && log.retain(needed, end, permit).await.map_err(failed)?;
     Ok(end == unneeded_end && !has_rewritten)
 }
 

@@ -159,7 +159,7 @@ impl ShareGroups {
             }
             self.catalog.mark_share_owner(ctx, group, &old, &mut config).await?;
             // A consumer's subscription also comes here, and confirms no setting.
-            config.settings.copy_hold(&old.settings);
+            config.settings.set_held_since_ms(old.settings.held_since_ms());
             match self.configs.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),

@@ -120,8 +120,8 @@ impl ShareGroups {
                     format!("share group {group} does not exist"),
                 ));
             }
-            self.metadata.check_messages_unprotected("delete the offsets of", group)?;
-            self.remove_share_topics(ctx, group, topics).await?;
+            let permit = self.metadata.permit_on_queue("delete the offsets of", group)?;
+            self.remove_share_topics(ctx, group, permit.cover(topics)).await?;
             self.forget_share_state(ctx, group).await;
             Ok(())
         })

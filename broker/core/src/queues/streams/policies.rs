@@ -54,9 +54,9 @@ impl Streams {
         if self.is_claimed(&topic) || topic.config.is_unknown() || config == topic.config {
             return Ok(None);
         }
-        self.admin.check_protection(ctx, &topic, &config).await?;
+        let permit = self.admin.permit_change(ctx, &topic, &config).await?;
         self.admin.check_queues(ctx, &topic.name, Some(&topic), (1, &config)).await?;
-        Ok(Some((topic, config)))
+        Ok(Some((topic, permit.cover(config))))
     }
 
     /// Fails if the policies in `hosts` would endanger the messages of a queue that reads the stream's topic.

@@ -66,9 +66,9 @@ impl Streams {
             config.settings =
                 topic.config.settings.iter().filter(|(key, _)| !key.starts_with(STREAM_SETTING)).collect();
             let config = with_policy(self.admin.validate_topic_changes(config, changes)?, &policy);
-            self.admin.check_protection(ctx, &topic, &config).await?;
+            let permit = self.admin.permit_change(ctx, &topic, &config).await?;
             let keeps_hold = self.catalog.deletes_more(&new, &config);
-            self.catalog.confirm_topic(ctx, &topic, config, keeps_hold).await
+            self.catalog.confirm_topic(ctx, &topic, config, keeps_hold, permit).await
         })
     }
 }

@@ -21,7 +21,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemill_types::{
-    Cleanup, LedgerId, LedgerRecord, Offset,
+    Cleanup, LedgerId, LedgerRecord, Offset, gate,
     meta::{MAX_BATCH, PartitionView},
 };
 
@@ -119,9 +119,9 @@ impl<'a> Compactor<'a> {
             .with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup, lag)))
     }
 
-    fn may_compact(&self) -> bool {
+    fn permit(&self) -> Option<gate::Permit> {
         let config = self.appender.config();
-        config.cleanup.policy.compacts() && !config.is_held()
+        if config.cleanup.policy.compacts() { config.permit(gate::Cause::Compaction, None) } else { None }
     }
 
     fn tombstones_due(&self, progress: &Progress) -> bool {
@@ -134,7 +134,7 @@ impl<'a> Compactor<'a> {
 
     /// Returns true if a check is due. The caller must then call [`Self::run`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
-        if !self.may_compact() {
+        if self.permit().is_none() {
             if self.progress.lock().take_if(|progress| !progress.running).is_some() {
                 self.owner.recovered(Activity::Compaction);
             } else if self.progress.lock().is_some() {
@@ -205,9 +205,7 @@ impl<'a> Compactor<'a> {
         self.discard_orphans().await?;
         let view = self.appender.refresh().await?;
         let cleanup = self.appender.config().cleanup;
-        if !self.may_compact() {
-            return Ok(Outcome::NotDue);
-        }
+        let Some(permit) = self.permit() else { return Ok(Outcome::NotDue) };
         // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
         let unfolded = ctx.tier.unfold(&view, usize::MAX).await.map_err(crate::FetchError::from)?;
         let ends_with_snapshot = replay::ends_with_snapshot(&*ctx.source, &view.ledgers).await?;
@@ -268,7 +266,9 @@ impl<'a> Compactor<'a> {
         }
         ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
         let _running = RunningGuard(&ctx.compaction);
-        self.pass(Job { input, manifests, clean, end, log_start }).await.map(|()| Outcome::Compacted)
+        self.pass(permit.cover(Job { input, manifests, clean, end, log_start }))
+            .await
+            .map(|()| Outcome::Compacted)
     }
 
     /// The closed ledgers that a pass may rewrite: neither the last of the chain nor the newest with the producer state. Also returns

@@ -104,6 +104,7 @@ impl PartitionLog {
         self: &Arc<Self>,
         needed: Vec<Range<Offset>>,
         before: Offset,
+        _: tidemill_types::gate::Permit,
     ) -> Result<bool, FetchError> {
         if self.write_mode().is_mirror() {
             return Ok(false);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidemill_ledger::MetaError;
 use tidemill_types::{
     Offset,
+    gate::Permit,
     meta::{Command, PartitionView, Reply},
 };
 use tokio::time::timeout;
@@ -34,6 +35,7 @@ impl Retention<'_> {
         &self,
         before: Offset,
         protection: Protection,
+        permit: Permit,
     ) -> Result<Offset, FetchError> {
         self.appender.check_readable()?;
         // Only the owner knows the end of the log.
@@ -57,7 +59,7 @@ impl Retention<'_> {
         } else if before > self.limit().await? {
             self.try_open_ledger(Offset(0)).await?;
         }
-        match self.move_log_start(before, protection).await? {
+        match self.move_log_start(before, protection, permit).await? {
             moved if moved >= before => Ok(moved),
             moved => Err(FetchError::Unavailable(format!(
                 "records before offset {moved} were deleted, but deleting up to {before} needs a new ledger and none could be \
@@ -76,11 +78,20 @@ impl Retention<'_> {
     }
 
     /// Moves the log start as far towards `to` as is allowed, and returns it.
-    pub(in crate::partition) async fn advance_log_start(&self, to: Offset) -> Result<Offset, FetchError> {
-        self.move_log_start(to, Protection::Ignored).await
+    pub(in crate::partition) async fn advance_log_start(
+        &self,
+        to: Offset,
+        permit: Permit,
+    ) -> Result<Offset, FetchError> {
+        self.move_log_start(to, Protection::Ignored, permit).await
     }
 
-    async fn move_log_start(&self, to: Offset, protection: Protection) -> Result<Offset, FetchError> {
+    async fn move_log_start(
+        &self,
+        to: Offset,
+        protection: Protection,
+        _: Permit,
+    ) -> Result<Offset, FetchError> {
         self.appender.check_readable()?;
         let to = to.min(self.appender.last_stable_offset()).min(self.limit().await?);
         if to > self.chain.log_start() {

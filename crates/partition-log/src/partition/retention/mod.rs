@@ -7,7 +7,7 @@ mod reclaim;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_types::{LedgerId, LedgerRecord, Offset, meta::PartitionView};
+use tidemill_types::{LedgerId, LedgerRecord, Offset, gate::Cause, meta::PartitionView};
 
 use super::{
     appender::Appender,
@@ -197,8 +197,10 @@ impl<'a> Retention<'a> {
                 Decision::Keep => return Ok(Some(Summary::of(view, &pieces, rule))),
             }
         };
-        if to.min(self.appender.last_stable_offset()) > from {
-            let to = self.advance_log_start(to).await?;
+        if to.min(self.appender.last_stable_offset()) > from
+            && let Some(permit) = self.appender.config().permit(Cause::Retention, None)
+        {
+            let to = self.advance_log_start(to, permit).await?;
             tracing::info!(partition = %self.owner.id, %from, %to, "retention moved the log start");
         }
         Ok(None)

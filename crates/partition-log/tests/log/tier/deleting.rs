@@ -20,7 +20,7 @@ async fn offloaded(t: &Tiered) -> (Broker, Arc<PartitionLog>) {
 async fn redpanda_27952_a_truncation_inside_a_manifest_deletes_its_ledgers_and_stays() {
     let t = Tiered::new();
     let (b, log) = offloaded(&t).await;
-    log.delete_records(Offset(15)).await.unwrap();
+    log.delete_records(Offset(15), crate::permit()).await.unwrap();
     idle(&b, &log, 3).await;
     t.clean(&b).await;
     assert_eq!(t.objects(), (6, 1));
@@ -63,7 +63,7 @@ async fn pulsar_13526_a_deletion_that_fails_is_not_forgotten() {
         Faults { lose_response_permille: 1_000, ..Faults::default() },
     ] {
         t.store.set_faults(faults);
-        b.ctx.tier.delete_garbage(Revision(u64::MAX)).await.unwrap_err();
+        b.ctx.tier.delete_garbage(Revision(u64::MAX), crate::permit()).await.unwrap_err();
         assert_eq!(b.ctx.tier.leftover().await.unwrap(), left);
     }
     t.set_down(false);
@@ -76,11 +76,11 @@ async fn an_object_stays_while_the_newest_catalog_names_it() {
     let t = Tiered::new();
     let (b, log) = offloaded(&t).await;
     let catalog = t.cluster.quorum.state.lock().revision();
-    log.delete_records(Offset(42)).await.unwrap();
-    b.ctx.tier.delete_garbage(catalog).await.unwrap();
+    log.delete_records(Offset(42), crate::permit()).await.unwrap();
+    b.ctx.tier.delete_garbage(catalog, crate::permit()).await.unwrap();
     assert_eq!(t.objects(), (8, 1));
     let newer = t.cluster.quorum.state.lock().revision();
-    b.ctx.tier.delete_garbage(newer).await.unwrap();
+    b.ctx.tier.delete_garbage(newer, crate::permit()).await.unwrap();
     assert_eq!(t.objects(), (1, 0));
 }
 
@@ -90,7 +90,7 @@ async fn kafka_15817_the_orphan_scan_deletes_only_old_objects_that_nothing_names
     let (b, log) = offloaded(&t).await;
     // The first ledger's upload completes once more after it was deleted.
     let before = t.store.objects();
-    log.delete_records(Offset(6)).await.unwrap();
+    log.delete_records(Offset(6), crate::permit()).await.unwrap();
     idle(&b, &log, 3).await;
     t.clean(&b).await;
     let needed = t.store.objects();
@@ -98,11 +98,11 @@ async fn kafka_15817_the_orphan_scan_deletes_only_old_objects_that_nothing_names
     assert_eq!(t.objects(), (8, 2));
 
     b.meta.confirmed.store(1, Ordering::SeqCst);
-    b.ctx.tier.delete_orphans(|_| false).await.unwrap();
+    b.ctx.tier.delete_orphans(|_| false, b.ctx.tier.permit_sweep(false).unwrap()).await.unwrap();
     b.meta.confirmed.store(i64::MAX, Ordering::SeqCst);
-    b.ctx.tier.delete_orphans(|_| true).await.unwrap();
+    b.ctx.tier.delete_orphans(|_| true, b.ctx.tier.permit_sweep(false).unwrap()).await.unwrap();
     assert_eq!(t.objects(), (8, 2), "too young, then protected");
-    b.ctx.tier.delete_orphans(|_| false).await.unwrap();
+    b.ctx.tier.delete_orphans(|_| false, b.ctx.tier.permit_sweep(false).unwrap()).await.unwrap();
     assert_eq!(t.store.objects(), needed);
 }
 
@@ -113,7 +113,7 @@ async fn pulsar_13219_a_truncation_during_an_upload_leaves_no_object_and_no_fail
     t.fill(&log, 2).await;
     t.store.set_faults(Faults { latency: Duration::from_secs(2), ..Faults::default() });
     tick_until(&b, &log, "an upload", || t.record().upload.is_some()).await;
-    log.delete_records(Offset(6)).await.unwrap();
+    log.delete_records(Offset(6), crate::permit()).await.unwrap();
     t.drain(&b, &log).await;
     t.clean(&b).await;
     assert_eq!((t.objects(), failures(&b)), ((1, 0), 0));
@@ -134,7 +134,7 @@ async fn restate_5054_a_read_whose_object_is_deleted_under_it_ends_with_a_gap() 
     // The manifest has arrived, and the first ledger is requested.
     crate::cluster::until(&log, "the manifest", || t.store.requests(Operation::Get) > gets).await;
     t.set_down(false);
-    log.delete_records(Offset(42)).await.unwrap();
+    log.delete_records(Offset(42), crate::permit()).await.unwrap();
     t.clean(&b).await;
     let read = read.await.unwrap().unwrap();
     assert_eq!(read.gap.map(|gap| (gap.kind, gap.to)), Some((GapKind::Trimmed, Offset(42))));

@@ -60,7 +60,7 @@ async fn a_failed_read_is_reported_and_cured_without_another_reader() {
 async fn deleting_the_unreadable_records_ends_the_failure() {
     let t = Tiered::new();
     let (b, log) = with_failed_read(&t).await;
-    log.advance_log_start(Offset(PER_LEDGER)).await.unwrap();
+    log.advance_log_start(Offset(PER_LEDGER), crate::permit()).await.unwrap();
     let reads_fail = || lasting(&b).iter().any(|(activity, _)| *activity == Activity::Read);
     tick_until(&b, &log, "the end of the failure", || !reads_fail()).await;
 }

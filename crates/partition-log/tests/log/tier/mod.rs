@@ -164,7 +164,7 @@ impl Tiered {
     }
 
     async fn clean(&self, b: &Broker) {
-        b.ctx.tier.delete_garbage(Revision(u64::MAX)).await.unwrap();
+        b.ctx.tier.delete_garbage(Revision(u64::MAX), crate::permit()).await.unwrap();
         assert_eq!(b.ctx.tier.leftover().await.unwrap().objects, 0);
     }
 }

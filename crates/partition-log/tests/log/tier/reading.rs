@@ -35,7 +35,7 @@ async fn every_offset_and_time_is_found_in_both_directions() {
         assert_eq!(at_time(&log, NOW_MS + n).await, Ok(Some(n)));
     }
     assert_eq!((at_time(&log, 0).await, at_time(&log, NOW_MS + 42).await), (Ok(Some(0)), Ok(None)));
-    log.delete_records(Offset(8)).await.unwrap();
+    log.delete_records(Offset(8), crate::permit()).await.unwrap();
     assert_eq!(at_time(&log, 0).await, Ok(Some(8)));
     assert_eq!(t.cluster.dump(&log).await, expected(8..42));
 }

@@ -1,0 +1,151 @@
+//! Finds what guards a topic or queue according to the mirror, and asks the gate on behalf of requests.
+//!
+//! The quorum has the last word on deletions, and on the version of a record that a change was checked against. These checks
+//! give a request its error before it has any effect, and decide what the quorum cannot: purges, and which changes delete records.
+
+use tidemill_types::{
+    ErrorCode, GroupMode, GroupName, GroupRecord, TopicConfig, TopicName, TopicRecord,
+    gate::{Cause, Guard, Permit, Refusal},
+    protection::Protector,
+    setting::{Deletion, sentence},
+};
+
+use super::Metadata;
+use crate::{
+    access::{RequestContext, Resource, may_describe},
+    error::RequestError,
+};
+
+fn refused(action: &str, consequence: &str, refusal: &Refusal) -> RequestError {
+    match refusal {
+        Refusal::Protected(by) => RequestError::protected(action, &format!("{consequence}{}", by.explain())),
+        Refusal::Held => RequestError::new(ErrorCode::WrongState, format!("{action}: a restore holds it")),
+    }
+}
+
+/// Asks the gate. `action` names the request in the error.
+pub(crate) fn permit(action: &str, guard: &Guard, cause: Cause) -> Result<Permit, RequestError> {
+    guard.permit(cause).map_err(|refusal| refused(action, "", &refusal))
+}
+
+/// Asks the gate about a change that has these `deletions`.
+pub(crate) fn permit_change(
+    action: &str,
+    guard: &Guard,
+    deletions: &[Deletion],
+) -> Result<Permit, RequestError> {
+    let refused = |refusal| refused(action, &format!("{}, but ", sentence(deletions)), &refusal);
+    guard.permit_change(deletions).map_err(refused)
+}
+
+/// Names a protected queue only to those who may see it.
+fn shown(ctx: Option<&RequestContext>, queue: &GroupName) -> Protector {
+    match ctx.is_some_and(|ctx| may_describe(ctx, Resource::Group(queue.as_str()))) {
+        true => Protector::Queue(queue.clone()),
+        false => Protector::UnnamedQueue,
+    }
+}
+
+impl Metadata {
+    /// What guards the records of a topic that is to have `config`, which may lift its own protection: the topic, or one of its
+    /// queues. Without `ctx` it names no queue.
+    pub(crate) fn topic_guard(
+        &self,
+        ctx: Option<&RequestContext>,
+        topic: &TopicRecord,
+        config: &TopicConfig,
+    ) -> Guard {
+        if topic.config.is_protected() && config.is_protected() {
+            return Guard::of_requests(Some(Protector::Topic(topic.name.clone())));
+        }
+        Guard::of_requests(self.readers(topic.name.as_str()).and_then(|readers| {
+            let (queue, _) = readers.queues().find(|(queue, _)| queue.config.is_protected())?;
+            Some(shown(ctx, &queue.name))
+        }))
+    }
+
+    /// Asks the gate about a request that deletes records of the topic with this name. `verb` names it, as in "delete".
+    pub(crate) fn permit_on_topic(
+        &self,
+        ctx: &RequestContext,
+        verb: &str,
+        name: &str,
+    ) -> Result<Permit, RequestError> {
+        let topic = TopicName::new(name).ok().and_then(|name| {
+            let table = self.mirror.table();
+            table.topic_by_name(&name).filter(|topic| !table.is_tombstone(topic.id)).cloned()
+        });
+        let guard = topic.map(|topic| self.topic_guard(Some(ctx), &topic, &topic.config));
+        permit(&format!("{verb} topic {name}"), &guard.unwrap_or_default(), Cause::Request)
+    }
+
+    /// Whether the topic with this name deletes what its queues remove, and is protected.
+    fn protects_queues(&self, topic: &TopicName) -> bool {
+        self.mirror.table().topic_by_name(topic).is_some_and(|topic| topic.config.protects_queues())
+    }
+
+    /// What guards the messages of a queue: the queue itself unless `is_lifted`, or one of its topics.
+    pub(crate) fn queue_guard(&self, queue: &GroupRecord, is_lifted: bool) -> Guard {
+        if queue.config.is_protected() && !is_lifted {
+            return Guard::of_requests(Some(Protector::Queue(queue.name.clone())));
+        }
+        let mut topics = queue.managed_topics().filter_map(|name| TopicName::new(name).ok());
+        Guard::of_requests(topics.find(|topic| self.protects_queues(topic)).map(Protector::Topic))
+    }
+
+    /// Asks the gate about a request that removes messages of the queue `name`. `verb` names it, as in "purge".
+    pub(crate) fn permit_on_queue(&self, verb: &str, name: &GroupName) -> Result<Permit, RequestError> {
+        let queue = self.mirror.table().group(name).cloned();
+        let guard = queue.map(|queue| self.queue_guard(&queue, false));
+        permit(&format!("{verb} queue {name}"), &guard.unwrap_or_default(), Cause::Request)
+    }
+
+    /// [`Self::permit_on_queue`] with current metadata. A temporary queue is never protected, and needs no quorum.
+    pub(crate) async fn current_permit_on_queue(
+        &self,
+        ctx: &RequestContext,
+        verb: &str,
+        name: &GroupName,
+    ) -> Result<Permit, RequestError> {
+        if self.mirror.table().group(name).is_some() {
+            self.refresh_metadata(ctx).await?;
+        }
+        self.permit_on_queue(verb, name)
+    }
+
+    /// Asks the gate about the deletion of a queue. `with_topic` says whether its topic is deleted too.
+    pub(crate) fn permit_queue_deletion(
+        &self,
+        queue: &GroupRecord,
+        with_topic: bool,
+    ) -> Result<Permit, RequestError> {
+        let is_guarded = queue.config.is_protected() || with_topic;
+        let guard = if is_guarded { self.queue_guard(queue, false) } else { Guard::default() };
+        permit(&format!("delete queue {}", queue.name), &guard, Cause::Request)
+    }
+
+    /// The current record of the queue `name`. It asks the quorum only if the mirror has such a queue.
+    async fn current_queue(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<Option<std::sync::Arc<GroupRecord>>, RequestError> {
+        let find = || self.mirror.table().group(name).filter(|g| g.config.mode != GroupMode::Stream).cloned();
+        if find().is_some() {
+            self.refresh_metadata(ctx).await?;
+        }
+        Ok(find())
+    }
+
+    /// Asks the gate about the removal of a group's configuration, which may define a queue.
+    pub(crate) async fn permit_group_removal(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<Permit, RequestError> {
+        match self.current_queue(ctx, name).await? {
+            Some(queue) => self.permit_queue_deletion(&queue, false),
+            None => permit("delete group", &Guard::default(), Cause::Request),
+        }
+    }
+}
