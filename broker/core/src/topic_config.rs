@@ -27,13 +27,6 @@ pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig)
     config
 }
 
-/// Whether a user's `changes` release the hold of a restore. Placing new partitions says nothing about the other settings.
-pub(crate) fn confirms_settings(changes: &HashMap<String, String>, adds_partitions: bool) -> bool {
-    let is_placement =
-        |key: &str| key == topic_settings::OWNER_PARTITIONS || topic_settings::is_annotation(key);
-    changes.keys().any(|key| !(adds_partitions && is_placement(key)))
-}
-
 /// The age at which a topic's records are deleted, if there is one.
 pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
     let own = config.retention_ms.and_then(|ms| u64::try_from(ms).ok());

@@ -9,10 +9,10 @@ use tidemill_cli_common::{
     table::{self, Output, OutputArgs, Row},
 };
 use tidemill_meta_client::MetaClient;
-use tidemill_topic_config::Defaults;
 use tidemill_types::{
-    ErrorCode, GroupMode, GroupName, GroupRecord, PartitionId, Settings, Tombstone, TopicId, TopicRecord,
+    ErrorCode, GroupMode, GroupName, GroupRecord, PartitionId, Tombstone, TopicId, TopicRecord, hold,
     meta::{Answer, ControlAnswer, ControlQuery, MAX_BATCH, MAX_VIEWS, Query},
+    rebuild::RESTORE_SETTINGS,
     restore::RestoreCommand,
     setting::Deletion,
     text::quoted,
@@ -25,6 +25,8 @@ use crate::{
 
 const LIST: &str = "list the holds";
 const RELEASE: &str = "release the holds";
+const UNKNOWN_SETTINGS: &str = "is unknown, so it keeps all records for good and is uploaded to a bucket; if it belonged \
+    to a queue or stream, declare that first";
 /// Topics or groups per request.
 const PAGE: u32 = 1_000;
 /// The question before a release describes this many holds, and counts the rest.
@@ -80,22 +82,25 @@ struct Hold {
     object: Object,
     kind: &'static str,
     name: String,
-    since_ms: i64,
+    since_ms: Option<i64>,
     /// What the restored settings do after a release.
     deletions: Vec<Deletion>,
 }
 
 impl Hold {
     fn of_topic(topic: &TopicRecord, tombstone: Option<&Tombstone>) -> Option<Self> {
-        let since_ms = topic.config.settings.held_since_ms()?;
-        let (kind, deletions) = if let Some(tombstone) = tombstone.filter(|t| t.deleted_ms <= since_ms) {
+        let (hold, since_ms) = (topic.config.settings.hold()?, topic.config.settings.held_since_ms());
+        let (kind, deletions) = if let Some(tombstone) = tombstone.filter(|t| Some(t.deleted_ms) <= since_ms)
+        {
             let at = progress::time(tombstone.purge_at_ms);
             let reason = format!("permanently deletes the whole topic from {at} on");
             ("deleted-topic", vec![Deletion { key: "purge", reason }])
         } else {
-            let mut keeping = topic.config.clone();
-            tidemill_topic_config::keep_everything(&mut keeping);
-            ("topic", tidemill_topic_config::deletions(&keeping, &topic.config, Defaults::UNKNOWN))
+            let mut effects = tidemill_topic_config::deleting_settings(&topic.config);
+            if matches!(hold, hold::Hold::Unknown { .. }) {
+                effects.push(Deletion { key: RESTORE_SETTINGS, reason: UNKNOWN_SETTINGS.to_owned() });
+            }
+            ("topic", effects)
         };
         let object = Object::Topic { id: topic.id, partitions: topic.partitions };
         Some(Self { object, kind, name: topic.name.to_string(), since_ms, deletions })
@@ -103,7 +108,7 @@ impl Hold {
 
     fn of_group(group: &GroupRecord) -> Option<Self> {
         let (name, settings) = (group.name.as_str(), &group.config.settings);
-        let since_ms = settings.held_since_ms()?;
+        let since_ms = Some(settings.held_since_ms()?);
         let (kind, deletions) = if group.config.mode == GroupMode::Stream {
             let reason =
                 "deletes the committed offsets once the group has been unused for that long".to_owned();
@@ -116,11 +121,7 @@ impl Hold {
                 expires.then_some(Deletion { key: "offsets.retention.ms", reason }).into_iter().collect(),
             )
         } else {
-            let is_source = |key: &str| key == tidemill_queue::keys::TOPICS;
-            let unlimited: Settings = settings.iter().filter(|(key, _)| is_source(key)).collect();
-            // The stored settings include the effect of policies.
-            let [unlimited, restored] = [&unlimited, settings].map(tidemill_queue::Options::stored);
-            ("queue", tidemill_queue::deletions(name, &unlimited, &restored))
+            ("queue", tidemill_queue::deleting_settings(name, settings, &[]))
         };
         Some(Self {
             object: Object::Group(group.name.clone()),
@@ -211,7 +212,7 @@ async fn list(quorum: &MetaClient, form: Output) -> Result<(), CliError> {
                 bytes.map_or_else(|| "-".to_owned(), progress::bytes),
                 hold.effect(),
             ],
-            wide: vec![progress::time(hold.since_ms)],
+            wide: vec![hold.since_ms.map_or_else(|| "-".to_owned(), progress::time)],
             json: json!({
                 "name": hold.name,
                 "kind": hold.kind,
@@ -265,6 +266,14 @@ async fn release(quorum: &MetaClient, chosen: Option<&[String]>, sure: Sure) -> 
             }
         }
         applied(RELEASE, quorum.restore(RestoreCommand::ReleaseHolds { topics, groups }).await)?;
+    }
+    let left = self::holds(quorum, RELEASE).await?;
+    for hold in holds.extract_if(.., |hold| left.iter().any(|other| other.name == hold.name)) {
+        let level = hold::UNKNOWN_RELEASE_LEVEL;
+        output::note(&format!(
+            "note: {} stays held below feature level {level}; set its retention instead",
+            hold.name
+        ));
     }
     output::print(&format!("released {}\n", counted(&holds)))
 }

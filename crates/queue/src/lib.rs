@@ -41,7 +41,8 @@ pub use model::{
 };
 pub use options::{
     DEFAULT_LEASE_MS, DELIVERY_LEVEL, MAX_DEDUP_WINDOW_MS, MAX_DELAY_MS, MAX_DELIVERIES, MAX_LEASE_MS,
-    MAX_PRIORITY, OptionError, Options, Row, TABLE, deletions, deletions_under, keys, visible_settings,
+    MAX_PRIORITY, OptionError, Options, Row, TABLE, confirms, deleting_settings, deletions, deletions_under,
+    keys, visible_settings,
 };
 pub use partition::{
     Admission, Copied, CopyTarget, Footprint, INSPECTION_LEVEL, Length, Listed, MAX_SETTLED_RUNS,

@@ -2,15 +2,23 @@
 //!
 //! The result is stored beside the queue's own settings, so removing a policy brings those back.
 
-use tidemill_types::{Settings, policy::QueueType, setting::Values};
+use tidemill_types::{
+    Settings,
+    policy::QueueType,
+    setting::{Deletion, Values},
+};
 
-use crate::{TABLE, keys, options::MAX_DELIVERIES};
+use crate::{Options, Overflow, TABLE, keys, options::MAX_DELIVERIES};
 
 /// RabbitMQ's default limit on the redeliveries of a quorum queue.
 pub const QUORUM_DELIVERY_LIMIT: u32 = 20;
 /// A shorter time to live gets a timer for each message. Otherwise messages expire up to a second late.
 pub const EXACT_TTL_MS: u64 = 60_000;
 
+/// The key of a policy that decides whether a dead letter without a route stays in its queue.
+pub const STRATEGY: &str = "dead-letter-strategy";
+
+const DECLARED_STRATEGY: &str = "declared.argument.x-dead-letter-strategy";
 const DECLARED_TYPE: &str = "declared.argument.x-queue-type";
 const DECLARED_DELIVERY_LIMIT: &str = "declared.argument.x-delivery-limit";
 
@@ -18,6 +26,30 @@ const DECLARED_DELIVERY_LIMIT: &str = "declared.argument.x-delivery-limit";
 #[must_use]
 pub fn queue_type(settings: &Settings) -> QueueType {
     settings.get(DECLARED_TYPE).and_then(|name| QueueType::parse(name).ok()).unwrap_or_default()
+}
+
+/// Whether a queue asks to keep the dead letters that have no route. As in RabbitMQ, its argument wins over the policies' `definition`.
+#[must_use]
+pub fn asks_at_least_once(settings: &Settings, definition: &Settings) -> bool {
+    settings.get(DECLARED_STRATEGY).or(definition.get(STRATEGY)) == Some("at-least-once")
+}
+
+/// Whether a length limit turns messages into dead letters. Keeping those would lift the limit, so as in RabbitMQ it is not done.
+#[must_use]
+pub fn sheds_messages(options: &Options) -> bool {
+    options.on_overflow().is_some_and(|overflow| overflow != Overflow::Reject)
+}
+
+/// The end of `at-least-once`, if a change has that effect. Each side has a queue's stored settings, and its policies' definition.
+#[must_use]
+pub fn strategy_deletion(old: (&Settings, &Settings), new: (&Settings, &Settings)) -> Option<Deletion> {
+    let keeps = |(settings, definition): (&Settings, &Settings)| {
+        let options = Options::stored(settings);
+        let is_kept = asks_at_least_once(settings, definition) && !sheds_messages(&options);
+        options.dead_letter_exchange.map(|_| is_kept)
+    };
+    let reason = "drops the dead letters that the exchange does not route".to_owned();
+    (keeps(old)? && !keeps(new)?).then_some(Deletion { key: STRATEGY, reason })
 }
 
 /// The values that policies have put in place of a queue's own settings.

@@ -5,6 +5,7 @@
 //!
 //! `docs/protocol/exchanges.md` describes the rules.
 
+mod dead_letters;
 mod deaths;
 mod exchange;
 mod filter;
@@ -19,6 +20,7 @@ mod subscription;
 mod table;
 mod trie;
 
+pub use dead_letters::{DeadLetterRoute, can_remove_routes};
 pub use deaths::{Death, Deaths};
 pub use exchange::Exchange;
 pub use namespace::{is_in_root_namespace, may_be_sanitised, namespace_prefix, prefix_of, scoped_name};

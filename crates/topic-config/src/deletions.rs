@@ -88,6 +88,32 @@ pub fn keep_everything(config: &mut TopicConfig) {
     config.retention_ms = Some(i64::MAX);
 }
 
+/// What `config` deletes, now or later.
+#[must_use]
+pub fn deleting_settings(config: &TopicConfig) -> Vec<Deletion> {
+    let mut keeping = config.clone();
+    keep_everything(&mut keeping);
+    let mut found = deletions(&keeping, config, Defaults::UNKNOWN);
+    // The settings of compaction count only between two configurations that compact.
+    keeping.cleanup.policy = config.cleanup.policy;
+    for deletion in deletions(&keeping, config, Defaults::UNKNOWN) {
+        if found.iter().all(|known| known.key != deletion.key) {
+            found.push(deletion);
+        }
+    }
+    found
+}
+
+/// Whether a request that names these keys, and changes `old` to `new`, confirms the settings of a held topic. It must name each
+/// one that deletes. Those of `old` count too, because a later change could bring them back into effect.
+#[must_use]
+pub fn confirms(old: &TopicConfig, new: &TopicConfig, named: &[&str]) -> bool {
+    // A rebuild has only guessed how long such a topic keeps its records.
+    let is_decided =
+        !old.is_unknown() || named.contains(&"retention.ms") || named.contains(&"cleanup.policy");
+    is_decided && [old, new].into_iter().flat_map(deleting_settings).all(|limit| named.contains(&limit.key))
+}
+
 fn excess(bytes: u64) -> String {
     format!("the oldest records of a partition that has more than {}", size_in_words(bytes))
 }
@@ -254,6 +280,28 @@ mod tests {
         for row in TABLE.iter().filter(|row| row.deletes.change().is_some()) {
             assert!(CHANGES.iter().any(|(.., key)| *key == row.setting.key), "{}", row.setting.key);
         }
+    }
+
+    #[test]
+    fn a_request_confirms_only_if_it_names_every_setting_that_deletes() {
+        for (stored, given, expected) in [
+            ("", "deletion.protection=true", false),
+            ("", "retention.ms=5", true),
+            ("", "cleanup.policy=compact", false),
+            ("retention.bytes=5", "retention.ms=5", false),
+            ("retention.bytes=5", "retention.ms=5 retention.bytes=", true),
+            ("retention.ms=-1", "roll.ms=1000", true),
+            ("cleanup.policy=compact delete.retention.ms=0", "cleanup.policy=compact", false),
+        ] {
+            let old = with(TopicConfig::default(), stored);
+            let named: Vec<&str> = given.split(' ').filter_map(|pair| pair.split('=').next()).collect();
+            assert_eq!(confirms(&old, &with(old.clone(), given), &named), expected, "{stored} -> {given}");
+        }
+        let unknown = TopicConfig::unknown(TopicConfig::default().replication);
+        assert_eq!(
+            [["roll.ms"], ["retention.ms"]].map(|named| confirms(&unknown, &unknown, &named)),
+            [false, true]
+        );
     }
 
     #[test]

@@ -10,6 +10,6 @@ mod table;
 
 pub use self::{
     apply::{apply, described, predict},
-    deletions::{Defaults, Effective, deletions, keep_everything},
+    deletions::{Defaults, Effective, confirms, deleting_settings, deletions, keep_everything},
     table::{Row, TABLE},
 };

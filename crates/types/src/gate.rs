@@ -135,7 +135,7 @@ impl TopicConfig {
     /// Asks the gate whether these settings may delete records for `cause`. `passed_ms` is as for [`Guard::permit_at`].
     #[must_use]
     pub fn permit(&self, cause: Cause, passed_ms: Option<i64>) -> Option<Permit> {
-        Guard::of_settings(self.is_held()).permit_at(cause, passed_ms).ok()
+        Guard::of_settings(self.settings.hold().is_some()).permit_at(cause, passed_ms).ok()
     }
 }
 

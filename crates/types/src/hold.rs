@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupConfig, Settings, TopicConfig};
+use crate::{GroupConfig, Settings, TopicConfig, rebuild::RESTORE_SETTINGS};
 
 /// The feature level from which a restore holds topics and groups.
 pub const HOLD_LEVEL: u32 = 18;
@@ -11,7 +11,41 @@ pub const HOLD_LEVEL: u32 = 18;
 /// Only a restore sets it. A new configuration that still has the key keeps the hold, and one without it releases the hold.
 pub const RESTORE_HOLD: &str = "restore.hold";
 
+/// The feature level from which a release also ends [`Hold::Unknown`].
+pub const UNKNOWN_RELEASE_LEVEL: u32 = 19;
+
+/// Why the settings of a topic or group wait for a decision. It is stored as [`RESTORE_HOLD`] and [`RESTORE_SETTINGS`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hold {
+    /// They come from a backup.
+    Restored {
+        /// The time of the restore, ms since the Unix epoch.
+        since_ms: i64,
+    },
+    /// A rebuild could not know them, and has stored some that keep everything.
+    Unknown {
+        /// The same. Lower feature levels did not always keep it.
+        since_ms: Option<i64>,
+    },
+}
+
 impl Settings {
+    /// Their hold, if they have one.
+    #[must_use]
+    pub fn hold(&self) -> Option<Hold> {
+        let since_ms = self.held_since_ms();
+        match self.get(RESTORE_SETTINGS) {
+            Some(_) => Some(Hold::Unknown { since_ms }),
+            None => Some(Hold::Restored { since_ms: since_ms? }),
+        }
+    }
+
+    /// Ends their hold, of either kind.
+    pub fn release_hold(&mut self) {
+        self.set(RESTORE_HOLD, None);
+        self.set(RESTORE_SETTINGS, None);
+    }
+
     /// When the hold began, ms since the Unix epoch. `None` without a hold.
     #[must_use]
     pub fn held_since_ms(&self) -> Option<i64> {
@@ -55,7 +89,7 @@ pub struct Holds {
     pub topics: u64,
     /// Held queues and consumer groups.
     pub groups: u64,
-    /// When the oldest hold began, ms since the Unix epoch. `None` if nothing is held.
+    /// When the oldest hold began, ms since the Unix epoch. `None` if no hold has a time.
     pub since_ms: Option<i64>,
 }
 
@@ -65,9 +99,9 @@ impl Holds {
         topics: &mut dyn Iterator<Item = &'a Settings>,
         groups: &mut dyn Iterator<Item = &'a Settings>,
     ) -> Self {
-        let topics: Vec<i64> = topics.filter_map(Settings::held_since_ms).collect();
-        let groups: Vec<i64> = groups.filter_map(Settings::held_since_ms).collect();
-        let since_ms = topics.iter().chain(&groups).copied().min();
+        let topics: Vec<_> = topics.filter(|settings| settings.hold().is_some()).collect();
+        let groups: Vec<_> = groups.filter(|settings| settings.hold().is_some()).collect();
+        let since_ms = topics.iter().chain(&groups).filter_map(|settings| settings.held_since_ms()).min();
         Self { topics: topics.len() as u64, groups: groups.len() as u64, since_ms }
     }
 }

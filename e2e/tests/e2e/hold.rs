@@ -32,6 +32,9 @@ fn old_retention_and_compaction_delete_nothing_until_they_are_released() -> Resu
 
     cluster.ok("topic alter control --config retention.ms=1s --yes")?;
     cluster.ok("topic alter short --partitions 2 --yes")?;
+    for topic in ["short", "table"] {
+        cluster.ok(&format!("topic alter {topic} --deletion-protection"))?;
+    }
     cluster.attempt("apply -f -", MANIFEST)?.ok()?;
     assert_eq!(cluster.ok("admin hold list -o name")?, "short\ntable\n");
     let holds = cluster.json("admin hold list")?;

@@ -172,6 +172,41 @@ fn a_protected_queue_outlives_its_expiry_and_keeps_its_virtual_host_whole() -> R
     secure.cluster.kill_all()
 }
 
+#[test]
+fn protection_covers_unread_records_and_the_route_of_dead_letters() -> Result<()> {
+    let (mut secure, [_, management]) = cluster_with_amqp()?;
+    let set = Set { secure: &secure, prefix: "p" };
+    set.run("topic create inbox --config delete.on.ack=true --deletion-protection")?;
+    set.write("produce inbox", 1)?;
+    set.is_protected_from("queue create fast --topic inbox --from latest")?;
+    set.is_protected_from("queue create fast --topic inbox --ttl 1s")?;
+    set.run("queue create slow --topic inbox")?;
+    set.run("queue create fast --topic inbox --from latest")?;
+    set.is_protected_from("queue delete slow --yes")?;
+    set.is_protected_from("group delete slow --yes")?;
+    set.run("queue delete fast --yes")?;
+    set.run("queue delete slow --yes")?;
+
+    let call = |line: &str, body: Value| succeeds(&secure, management, line, &body.to_string());
+    call("PUT /api/exchanges/%2F/dead", json!({"type": "direct", "durable": true}))?;
+    for (queue, key) in [("letters", "failed"), ("spare", "other")] {
+        set.run(&format!("queue create {queue}"))?;
+        call(&format!("POST /api/bindings/%2F/e/dead/q/{queue}"), json!({"routing_key": key}))?;
+    }
+    set.run("queue create jobs --dead-letter-exchange dead --dead-letter-routing-key failed --deletion-protection \
+         --set declared.argument.x-queue-type=quorum")?;
+    let strategy = json!({"dead-letter-strategy": "at-least-once"});
+    call("PUT /api/policies/%2F/keep", json!({"pattern": "jobs", "definition": strategy}))?;
+    for path in ["policies/%2F/keep", "exchanges/%2F/dead", "bindings/%2F/e/dead/q/letters/failed"] {
+        is_refused(&secure, management, &format!("DELETE /api/{path}"), "")?;
+    }
+    set.is_protected_from("queue delete letters --yes")?;
+    set.is_protected_from("queue alter jobs --dead-letter-routing-key failures")?;
+    set.run("queue alter jobs --dead-letter-routing-key other")?;
+    set.run("queue delete letters --yes")?;
+    secure.cluster.kill_all()
+}
+
 fn object(kind: &str, name: &str, mut spec: Value) -> String {
     if kind != "Cluster" {
         spec["clusterRef"] = json!({ "name": "c" });

@@ -66,8 +66,9 @@ impl Admin {
                     return Err(RequestError::invalid("partitions", n, &allowed));
                 }
                 let mut config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
-                if topic_config::confirms_settings(changes, partitions.is_some()) {
-                    config.settings.set(tidemill_types::hold::RESTORE_HOLD, None);
+                let named: Vec<&str> = changes.keys().map(String::as_str).collect();
+                if tidemill_topic_config::confirms(&old.config, &config, &named) {
+                    config.settings.release_hold();
                 }
                 let count = partitions.unwrap_or(old.partitions);
                 if count > old.partitions {
@@ -124,7 +125,7 @@ impl Admin {
             self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(name)).await?;
             let topic = self.existing_user_topic(ctx, name).await?;
             self.metadata.refresh_metadata(ctx).await?;
-            let permit = self.metadata.permit_on_topic(ctx, "delete", name)?;
+            let permit = self.metadata.permit_topic_deletion(ctx, name)?;
             self.check_not_own_topic(ctx, name, false)?;
             self.remove_topic(ctx, name, topic.id, permit).await
         })

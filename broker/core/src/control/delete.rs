@@ -126,7 +126,7 @@ impl Control {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let name = topic_name(&spec.name)?;
         // First, because the operator waits after the other refusals, and keeps the topic after this one.
-        let permit = self.metadata.permit_on_topic(ctx, "delete", &spec.name)?;
+        let permit = self.metadata.permit_topic_deletion(ctx, &spec.name)?;
         if spec.claim_uid.is_none() || spec.protect_queue != Some(false) {
             self.admin.check_not_own_topic(ctx, &spec.name, spec.claim_uid.is_some())?;
         }

@@ -1,10 +1,12 @@
 //! Sends a change to the quorum, and waits until no broker routes without it.
 
 use futures::future::BoxFuture;
+use tidemill_routing::can_remove_routes;
 use tidemill_types::{
     Claim, ErrorCode, Revision, Settings, Subcode,
     exchange::Destination,
     exchange::{EXCHANGES_LEVEL, InvalidRouting},
+    gate::{Cause, Guard, Permit},
     meta::{
         Command, ControlAction, ControlCommand, ControlReply, Rejection, Reply, RoutingChange, RoutingDone,
     },
@@ -16,6 +18,7 @@ use crate::{
     access::RequestContext,
     audit::{self, Outcome, outcome_of},
     error::RequestError,
+    metadata::{dead_letter_routes::Removed, gate},
     names::is_generated_queue_name,
     quorum::Batchable,
     routing::with_retry_deadline,
@@ -125,7 +128,13 @@ impl Exchanges {
                     | RoutingChange::ReleaseExchange { .. }
                     | RoutingChange::ReleaseBindings { .. }
             );
-            let (done, revision) = self.propose(ctx, action, change, dry_run).await?;
+            let permit = if can_remove_routes(&change) && !self.binds_temporary_queue(&change) {
+                self.metadata.refresh_metadata(ctx).await?;
+                self.metadata.permit_removal(ctx, action, Removed::Routes(&change))?
+            } else {
+                gate::permit(action, &Guard::default(), Cause::Change)?
+            };
+            let (done, revision) = self.propose(ctx, action, change, dry_run, permit).await?;
             if dry_run {
                 return Ok(done);
             }
@@ -149,6 +158,7 @@ impl Exchanges {
         action: &str,
         change: RoutingChange,
         dry_run: bool,
+        _: Permit,
     ) -> Result<(RoutingDone, Revision), RequestError> {
         let size = RoutingChanges::size(&change);
         if size > MAX_CHANGE_BYTES {

@@ -12,6 +12,7 @@ use crate::{
     access::{Permission, RequestContext, Resource},
     audit::{Change, Fields},
     error::RequestError,
+    metadata::gate::Extent,
 };
 
 impl Groups {
@@ -84,7 +85,8 @@ impl Groups {
                 });
                 match found.await? {
                     Some((Some(claim), 0)) if claim.uid == release.uid => {
-                        let permit = self.metadata.permit_group_removal(ctx, &group).await?;
+                        let permit =
+                            self.metadata.permit_group_removal(ctx, &group, Extent::WithMessages).await?;
                         self.remove_group_config(ctx, &group, permit).await?;
                     }
                     Some((Some(claim), members)) if claim.uid == release.uid => {

@@ -10,11 +10,22 @@ use tidemill_types::{
     setting::{Deletion, sentence},
 };
 
-use super::Metadata;
+use super::{Metadata, dead_letter_routes::Removed};
 use crate::{
     access::{RequestContext, Resource, may_describe},
     error::RequestError,
 };
+
+/// What goes with a deleted queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// Its own topic.
+    WithTopic,
+    /// It may have messages, which its topics then no longer keep for it.
+    WithMessages,
+    /// It has settled everything.
+    Empty,
+}
 
 fn refused(action: &str, consequence: &str, refusal: &Refusal) -> RequestError {
     match refusal {
@@ -79,8 +90,18 @@ impl Metadata {
         permit(&format!("{verb} topic {name}"), &guard.unwrap_or_default(), Cause::Request)
     }
 
+    /// Asks the gate about the deletion of the topic with this name.
+    pub(crate) fn permit_topic_deletion(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<Permit, RequestError> {
+        let own = self.permit_on_topic(ctx, "delete", name)?;
+        self.permit_removal(ctx, &format!("delete topic {name}"), own.cover(Removed::Topic(name)))
+    }
+
     /// Whether the topic with this name deletes what its queues remove, and is protected.
-    fn protects_queues(&self, topic: &TopicName) -> bool {
+    pub(crate) fn protects_queues(&self, topic: &TopicName) -> bool {
         self.mirror.table().topic_by_name(topic).is_some_and(|topic| topic.config.protects_queues())
     }
 
@@ -113,38 +134,55 @@ impl Metadata {
         self.permit_on_queue(verb, name)
     }
 
-    /// Asks the gate about the deletion of a queue. `with_topic` says whether its topic is deleted too.
+    /// A protected topic of the queue that other queues read too. Without this one, it frees what they have settled.
+    pub(crate) fn shared_protected_topic(&self, queue: &GroupRecord) -> Option<TopicName> {
+        let is_shared = |topic: &TopicName| {
+            self.readers(topic.as_str())
+                .is_some_and(|all| all.queues().any(|(other, _)| other.name != queue.name))
+        };
+        let mut topics = queue.managed_topics().filter_map(|name| TopicName::new(name).ok());
+        topics.find(|topic| self.protects_queues(topic) && is_shared(topic))
+    }
+
+    /// Asks the gate about the deletion of a queue.
     pub(crate) fn permit_queue_deletion(
         &self,
-        queue: &GroupRecord,
-        with_topic: bool,
-    ) -> Result<Permit, RequestError> {
-        let is_guarded = queue.config.is_protected() || with_topic;
-        let guard = if is_guarded { self.queue_guard(queue, false) } else { Guard::default() };
-        permit(&format!("delete queue {}", queue.name), &guard, Cause::Request)
-    }
-
-    /// The current record of the queue `name`. It asks the quorum only if the mirror has such a queue.
-    async fn current_queue(
-        &self,
         ctx: &RequestContext,
-        name: &GroupName,
-    ) -> Result<Option<std::sync::Arc<GroupRecord>>, RequestError> {
-        let find = || self.mirror.table().group(name).filter(|g| g.config.mode != GroupMode::Stream).cloned();
-        if find().is_some() {
-            self.refresh_metadata(ctx).await?;
-        }
-        Ok(find())
+        queue: &GroupRecord,
+        extent: Extent,
+    ) -> Result<Permit, RequestError> {
+        let action = format!("delete queue {}", queue.name);
+        let guard = match extent {
+            Extent::WithTopic => self.queue_guard(queue, false),
+            _ if queue.config.is_protected() => self.queue_guard(queue, false),
+            Extent::WithMessages => {
+                Guard::of_requests(self.shared_protected_topic(queue).map(Protector::Topic))
+            }
+            Extent::Empty => Guard::default(),
+        };
+        let own = permit(&action, &guard, Cause::Request)?;
+        let removed = if extent == Extent::WithTopic {
+            Removed::Topic(queue.name.as_str())
+        } else {
+            Removed::Queue(queue)
+        };
+        self.permit_removal(ctx, &action, own.cover(removed))
     }
 
-    /// Asks the gate about the removal of a group's configuration, which may define a queue.
+    /// Asks the gate about the removal of a group's configuration, which may define a queue. It reads the current metadata only
+    /// if the mirror has such a queue.
     pub(crate) async fn permit_group_removal(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
+        extent: Extent,
     ) -> Result<Permit, RequestError> {
-        match self.current_queue(ctx, name).await? {
-            Some(queue) => self.permit_queue_deletion(&queue, false),
+        let find = || self.mirror.table().group(name).filter(|g| g.config.mode != GroupMode::Stream).cloned();
+        if find().is_some() {
+            self.refresh_metadata(ctx).await?;
+        }
+        match find() {
+            Some(queue) => self.permit_queue_deletion(ctx, &queue, extent),
             None => permit("delete group", &Guard::default(), Cause::Request),
         }
     }

@@ -3,6 +3,7 @@
 pub(crate) mod arrivals;
 mod audit;
 mod brokers;
+pub(crate) mod dead_letter_routes;
 mod footprint;
 pub(crate) mod gate;
 mod internal;

@@ -7,7 +7,7 @@ use std::{
 
 use parking_lot::RwLock;
 use tidemill_meta_client::{Changed, MetaTable};
-use tidemill_queue::{Options, keys};
+use tidemill_queue::{Options, keys, policy::has_policy_route};
 use tidemill_types::{GroupMode, GroupName, GroupRecord, Revision};
 
 use super::Metadata;
@@ -66,6 +66,8 @@ struct Indexed {
     topics: BTreeMap<String, Arc<Readers>>,
     /// The queues that are read-only on each topic.
     read_only: BTreeMap<String, BTreeSet<GroupName>>,
+    /// The queues that have a dead-letter exchange.
+    senders: BTreeMap<GroupName, Arc<GroupRecord>>,
 }
 
 impl Indexed {
@@ -100,11 +102,16 @@ impl Indexed {
                 readers.0.insert(at, reader.clone());
             }
         }
+        let settings = &record.config.settings;
+        if settings.get(keys::DEAD_LETTER_EXCHANGE).is_some() || has_policy_route(settings) {
+            self.senders.insert(record.name.clone(), record.clone());
+        }
         self.queues.insert(record.name.clone(), record.clone());
     }
 
     fn remove(&mut self, name: &GroupName) {
         let Some(record) = self.queues.remove(name) else { return };
+        self.senders.remove(name);
         for topic in listed(&record) {
             if let Some(names) = self.read_only.get_mut(topic)
                 && names.remove(name)
@@ -148,6 +155,11 @@ impl Metadata {
     /// The queues in the mirror that read the topic with this name, whether or not it exists. `None` if there are none.
     pub(crate) fn readers(&self, topic: &str) -> Option<Arc<Readers>> {
         self.reader_index.with(&self.mirror.table(), |index| index.topics.get(topic).cloned())
+    }
+
+    /// The queues in the mirror that have a dead-letter exchange.
+    pub(super) fn dead_letter_senders(&self) -> Vec<Arc<GroupRecord>> {
+        self.reader_index.with(&self.mirror.table(), |index| index.senders.values().cloned().collect())
     }
 
     /// The names of these queues, and of those that are read-only on the topic. `table` is the mirror's.

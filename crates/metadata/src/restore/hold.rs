@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_types::hold::{HOLD_LEVEL, Holds, RESTORE_HOLD};
+use tidemill_types::hold::{HOLD_LEVEL, Holds, RESTORE_HOLD, UNKNOWN_RELEASE_LEVEL};
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
 use tidemill_types::{GroupMode, GroupName, GroupRecord, Settings, TopicId, TopicRecord};
 
@@ -169,9 +169,14 @@ impl State {
     }
 
     fn release_topic_hold(&mut self, topic: TopicId, out: &mut Vec<Change>) {
-        let held = self.topic(topic).filter(|topic| self.knows_holds() && topic.config.is_held());
-        if let Some(mut topic) = held.cloned() {
-            topic.config.settings.set(RESTORE_HOLD, None);
+        let Some(mut topic) = self.topic(topic).cloned() else { return };
+        let before = topic.config.settings.clone();
+        if self.counters.feature_level >= UNKNOWN_RELEASE_LEVEL {
+            topic.config.settings.release_hold();
+        } else {
+            topic.config.settings.set_held_since_ms(None);
+        }
+        if topic.config.settings != before {
             topic.version.0 += 1;
             self.put_topic(topic, out);
         }

@@ -29,6 +29,9 @@ pub struct Leftover {
     pub bytes: u64,
 }
 
+/// Gives an object a permit, if it may be deleted.
+type PermitOf<'a> = dyn FnMut(&Garbage) -> Option<Permit> + Send + 'a;
+
 impl Tier {
     /// Counts the objects that wait to be deleted.
     ///
@@ -62,7 +65,7 @@ impl Tier {
     /// As [`Self::delete_garbage`].
     pub fn delete_garbage_if<'a>(
         &'a self,
-        mut permit: Box<dyn FnMut(&Garbage) -> Option<Permit> + Send + 'a>,
+        mut permit: Box<PermitOf<'a>>,
     ) -> BoxFuture<'a, Result<(), TierError>> {
         Box::pin(async move {
             let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.quorum_time_ms()) else {

@@ -7,7 +7,10 @@ use tidemill_types::{
 };
 
 use super::{Options, TABLE, keys};
-use crate::{Overflow, policy::with_policy};
+use crate::{
+    Overflow,
+    policy::{strategy_deletion, with_policy},
+};
 
 /// The changes from `old` to `new` that remove messages of the queue `name` sooner, or delete the queue.
 #[must_use]
@@ -27,13 +30,34 @@ pub fn deletions(name: &str, old: &Options, new: &Options) -> Vec<Deletion> {
 pub fn deletions_under(definition: &Settings, name: &str, old: &Settings, new: &Settings) -> Vec<Deletion> {
     let [old, new] = [old, new].map(|own| match own.get(keys::TOPICS) {
         // Policies do not apply to a queue on other topics.
-        Some(topics) if topics != name => Options::stored(own),
+        Some(topics) if topics != name => own.clone(),
         _ => {
             let namespace = own.get(keys::DEAD_LETTER_NAMESPACE).unwrap_or_default();
-            Options::stored(&with_policy(own, definition, namespace, None))
+            with_policy(own, definition, namespace, None)
         }
     });
-    deletions(name, &old, &new)
+    let mut found = deletions(name, &Options::stored(&old), &Options::stored(&new));
+    found.extend(strategy_deletion((&old, definition), (&new, definition)));
+    found
+}
+
+/// What the `stored` settings of a queue remove, now or later, beyond what its own settings with the `named` keys do. That includes
+/// the effect of policies.
+#[must_use]
+pub fn deleting_settings(name: &str, stored: &Settings, named: &[&str]) -> Vec<Deletion> {
+    let chosen: Settings =
+        stored.iter().filter(|(key, _)| *key == keys::TOPICS || named.contains(key)).collect();
+    deletions(name, &Options::stored(&chosen), &Options::stored(stored))
+}
+
+/// Whether a request that names these keys, and changes the stored settings from `old` to `new`, confirms those of a held queue.
+/// It must name each one that removes messages. Those of `old` count too, because a later change could bring them back into effect.
+#[must_use]
+pub fn confirms(name: &str, old: &Settings, new: &Settings, named: &[&str]) -> bool {
+    let is_named = |limit: &Deletion| {
+        named.iter().any(|key| super::Row::find(key).is_some_and(|row| row.setting.key == limit.key))
+    };
+    deleting_settings(name, new, named).is_empty() && deleting_settings(name, old, &[]).iter().all(is_named)
 }
 
 fn drops_head(options: &Options) -> bool {
@@ -155,7 +179,7 @@ mod tests {
         }
         assert!(Options::parse(&old).is_ok() && Options::parse(&new).is_ok(), "{stored} -> {given}");
         let found = deletions_under(&pairs(policy).collect(), "q", &old, &new);
-        found.iter().map(|deletion| &deletion.key["queue.".len()..]).collect::<Vec<_>>().join(" ")
+        found.iter().map(|deletion| deletion.key.trim_start_matches("queue.")).collect::<Vec<_>>().join(" ")
     }
 
     const CHANGES: &[(&str, &str, &str)] = &[
@@ -224,12 +248,38 @@ mod tests {
     }
 
     #[test]
+    fn a_request_confirms_only_if_it_names_every_setting_that_removes_messages() {
+        for (policy, stored, given, expected) in [
+            ("", "max.length=10", "deletion.protection=true", false),
+            ("", "max.length=10", "overflow=reject-publish", false),
+            ("", "max.length=10", "max.length=10", true),
+            ("", "max.length=10 ttl.ms=5", "max.length=20", false),
+            ("", "topics=t max.deliveries=3 dead.letter.topic=d", "lease.ms=5", true),
+            ("max-length=5", "max.length=10", "max.length=20", false),
+        ] {
+            let own = |text| pairs(text).map(|(key, value)| (format!("queue.{key}"), value));
+            let (old, given): (Settings, Settings) = (own(stored).collect(), own(given).collect());
+            let mut new = old.clone();
+            given.iter().for_each(|(key, value)| new.set(key, Some(value.to_owned())));
+            let [old, new] = [old, new].map(|own| with_policy(&own, &pairs(policy).collect(), "", None));
+            let named: Vec<&str> = given.iter().map(|(key, _)| key).collect();
+            assert_eq!(confirms("q", &old, &new, &named), expected, "{stored} -> {named:?}");
+        }
+    }
+
+    #[test]
     fn the_values_of_policies_count() {
         for (policy, stored, given, keys) in [
             ("message-ttl=5", "ttl.ms=100", "ttl.ms=50", ""),
             ("max-length=5", "overflow=reject-publish", "overflow=", "overflow"),
             ("overflow=reject-publish", "", "max.length=5", ""),
             ("dead-letter-exchange=x", "dead.letter.topic=d", "dead.letter.topic=", "dead.letter.topic"),
+            (
+                "dead-letter-exchange=x dead-letter-strategy=at-least-once",
+                "",
+                "max.length=5 overflow=reject-publish-dlx",
+                "dead-letter-strategy",
+            ),
             ("dead-letter-exchange=x", "", "topics=q,t", "dead.letter.exchange"),
         ] {
             assert_eq!(reported(policy, stored, given), keys, "{policy}: {stored} -> {given}");

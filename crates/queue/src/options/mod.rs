@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 
 pub use self::{
-    deletions::{deletions, deletions_under},
+    deletions::{confirms, deleting_settings, deletions, deletions_under},
     parse::OptionError,
     table::{Row, TABLE},
 };

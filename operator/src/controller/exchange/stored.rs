@@ -77,8 +77,18 @@ pub(super) async fn delete(context: &Context, cluster: &Cluster, exchange: &Exch
     else {
         return Ok(());
     };
+    let release = v1::ReleaseExchangeRequest { name: own.name.clone(), claim_uid: uid.clone() };
     let request = v1::DeleteExchangeRequest { name: own.name, if_unused: false, claim_uid: uid };
-    let change = |exchanges: Exchanges| async move { exchanges.delete(request).await };
+    let change = |exchanges: Exchanges| async move {
+        match exchanges.delete(request).await {
+            // It routes the dead letters of a protected queue, and the deletion of a namespace must not wait for that.
+            Err(error) if error.subcode() == Some(Subcode::DELETION_PROTECTED) => {
+                tracing::warn!(%error, "a deleted Exchange leaves its exchange behind");
+                exchanges.release(release).await
+            }
+            deleted => deleted,
+        }
+    };
     connection.groups.run_with(connection.link.exchanges(), change).await.map_err(verdict_of)?;
     context.metrics.writes.get_or_create(&ActionLabel { action: "DeleteExchange" }).inc();
     Ok(())

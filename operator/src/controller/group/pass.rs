@@ -199,6 +199,13 @@ pub(super) async fn carry_out(groups: Groups, action: GroupAction) -> Result<boo
             groups.reset_once(&name, &topics, &to, (&id, &shown), evict).await.map(|r| r.executed)
         }
         GroupAction::Release { name, uid } => groups.release(&name, &uid, false).await.map(|_| true),
-        GroupAction::Remove { name, uid } => groups.release(&name, &uid, true).await.map(|_| true),
+        GroupAction::Remove { name, uid } => match groups.release(&name, &uid, true).await {
+            // The protection of another object keeps the queue, and the deletion of a namespace must not wait for it.
+            Err(error) if error.subcode() == Some(tidemill_client::Subcode::DELETION_PROTECTED) => {
+                tracing::warn!(queue = name, %error, "a deleted ConsumerGroup leaves its queue behind");
+                groups.release(&name, &uid, false).await.map(|_| true)
+            }
+            removed => removed.map(|_| true),
+        },
     }
 }

@@ -15,6 +15,7 @@ use crate::{
     api::DeleteConditions,
     audit::Change,
     error::RequestError,
+    metadata::gate::Extent,
     names::group_name,
     queues::{
         calls::requests::{DeleteTemporary, Describe, Forget},
@@ -165,7 +166,12 @@ impl QueueAdmin {
             let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
             return Err(RequestError::new(ErrorCode::GroupClaimed, why));
         }
-        let permit = self.metadata.permit_queue_deletion(&queue.record, self.catalog.has_own_topic(queue))?;
+        let extent = if self.catalog.has_own_topic(queue) {
+            Extent::WithTopic
+        } else {
+            self.configs.extent_of(ctx, name).await?
+        };
+        let permit = self.metadata.permit_queue_deletion(ctx, &queue.record, extent)?;
         let topic = queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
         if topic.is_some() {
             authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;

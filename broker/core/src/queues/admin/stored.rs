@@ -38,8 +38,6 @@ use crate::{
 const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
 /// Small, because space comes back by whole ledgers.
 const ROLL_BYTES: u64 = 64 << 20;
-/// The keys of tags and of redrive tasks. A change of these confirms no setting.
-const NOTE_PREFIXES: [&str; 2] = ["sqs.tag.", "sqs.move."];
 
 /// The configuration of a topic that is created for a queue. Only settling removes its messages.
 pub(super) fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
@@ -276,8 +274,8 @@ impl QueueAdmin {
     }
 
     /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
-    /// keep their filter and delay, and are not removed any sooner. It confirms the other settings, so it ends the hold of a
-    /// restore, unless it changes only tags or redrive tasks.
+    /// keep their filter and delay, and are not removed any sooner. It ends the hold of a restore only if it names every setting
+    /// that can remove messages.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, an invalid setting, or one that would lose messages.
@@ -306,7 +304,7 @@ impl QueueAdmin {
             self.admit_queue_admin(ctx, name).await?;
             RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
             let (name, mut attempts) = (group_name(name)?, 0);
-            loop {
+            let old = loop {
                 attempts += 1;
                 self.metadata.refresh_metadata(ctx).await?;
                 let old = self.catalog.definition(&name)?;
@@ -330,17 +328,17 @@ impl QueueAdmin {
                     .replace_config(ctx, name.clone(), Some(old.record.version), Some(config))
                     .await
                 {
-                    Ok(_) => break,
+                    Ok(_) => break old.record,
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
                     Err(e) => return Err(e),
                 }
-            }
+            };
             self.metadata.refresh_metadata(ctx).await?;
-            let is_note = |key: &str| NOTE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
             if let Some(declared) = declared {
                 self.release_declared(ctx, &name, declared, &HashMap::new()).await?;
-            } else if changes.is_empty() || changes.iter().any(|(key, _)| !is_note(key)) {
-                self.catalog.release_hold(ctx, &name).await?;
+            } else {
+                let named: Vec<&str> = changes.iter().map(|(key, _)| key.as_str()).collect();
+                self.catalog.release_if_confirmed(ctx, &name, &old.config.settings, &named).await?;
             }
             let destinations = [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY];
             if changes.iter().any(|(key, value)| value.is_some() && destinations.contains(&key.as_str())) {

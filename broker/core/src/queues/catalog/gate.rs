@@ -1,10 +1,16 @@
 //! Asks the gate about the deletion of a queue, and about changes of its settings.
 
-use tidemill_queue::{Options, deletions};
+use tidemill_queue::{Options, deletions, policy::strategy_deletion};
+use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{GroupConfig, GroupRecord, Settings, gate::Permit};
 
-use super::Catalog;
-use crate::{access::RequestContext, error::RequestError, metadata::gate, names::group_name};
+use super::{Catalog, policy::resolve};
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    metadata::gate::{self, Extent},
+    names::group_name,
+};
 
 impl Catalog {
     /// Fails if protection would refuse to delete the queue or stream `name`, as far as this broker knows.
@@ -14,10 +20,11 @@ impl Catalog {
     pub fn check_unprotected(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
         let group = group_name(name)?;
         if self.stream(&group).is_ok() {
-            return self.metadata.permit_on_topic(ctx, "delete", name).map(drop);
+            return self.metadata.permit_topic_deletion(ctx, name).map(drop);
         }
         let Ok(queue) = self.stored_definition(&group) else { return Ok(()) };
-        self.metadata.permit_queue_deletion(&queue.record, self.has_own_topic(&queue)).map(drop)
+        let extent = if self.has_own_topic(&queue) { Extent::WithTopic } else { Extent::WithMessages };
+        self.metadata.permit_queue_deletion(ctx, &queue.record, extent).map(drop)
     }
 
     /// Fails if `settings`, which include the effect of policies, would remove protected messages of the queue `old` sooner. They
@@ -27,9 +34,27 @@ impl Catalog {
         old: &GroupRecord,
         settings: &Settings,
     ) -> Result<Permit, RequestError> {
-        let new = Options::stored(settings);
-        let guard = self.metadata.queue_guard(old, !new.deletion_protection);
-        let deletions = deletions(old.name.as_str(), &Options::stored(&old.config.settings), &new);
+        self.permit_change_under(old, settings, &self.virtual_hosts())
+    }
+
+    /// [`Self::permit_change`] if the policies become those in `hosts`.
+    pub(in crate::queues) fn permit_change_under(
+        &self,
+        old: &GroupRecord,
+        settings: &Settings,
+        hosts: &VirtualHosts,
+    ) -> Result<Permit, RequestError> {
+        let (stored, new) = (&old.config.settings, Options::stored(settings));
+        let (guard, options) =
+            (self.metadata.queue_guard(old, !new.deletion_protection), Options::stored(stored));
+        let mut deletions = deletions(old.name.as_str(), &options, &new);
+        // Following routes and matching policies is costly, and most queues are not protected.
+        if guard.protector.is_some() {
+            let before = resolve(&self.virtual_hosts(), &old.name, stored).applied().definition;
+            let after = resolve(hosts, &old.name, settings).applied().definition;
+            deletions.extend(strategy_deletion((stored, &before), (settings, &after)));
+            deletions.extend(self.metadata.route_deletion(&options, &new));
+        }
         gate::permit_change(&format!("change queue {}", old.name), &guard, &deletions)
     }
 

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::envelope::cleanup_digest;
-use tidemill_topic_config::{Defaults, deletions};
+use tidemill_topic_config::{Defaults, deleting_settings, deletions};
 use tidemill_types::{
-    ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord,
+    ErrorCode, GroupName, Settings, TopicConfig, TopicId, TopicRecord,
     gate::{Cause, Guard, Permit},
-    hold::RESTORE_HOLD,
     meta::Command,
+    protection::DELETE_ON_ACK,
     rebuild::FORMER_CLEANUP,
     restore::RestoreCommand,
 };
 
-use super::Catalog;
+use super::{Catalog, definition::is_queue};
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     error::RequestError,
@@ -57,12 +57,12 @@ impl Catalog {
         _: Permit,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            for key in [FORMER_CLEANUP, RESTORE_HOLD] {
-                config.settings.set(key, None);
-            }
-            if keeps_hold {
-                config.settings.set_held_since_ms(topic.config.settings.held_since_ms());
-            }
+            config.settings.set(FORMER_CLEANUP, None);
+            config.settings.set_held_since_ms(if keeps_hold {
+                topic.config.settings.held_since_ms()
+            } else {
+                None
+            });
             let command = Command::AlterTopic {
                 topic: topic.id,
                 version: Some(topic.version),
@@ -110,6 +110,37 @@ impl Catalog {
                 return Ok(false);
             }
             self.release(ctx, name, topic.map(|topic| topic.id), is_held).await.map(|()| true)
+        })
+    }
+
+    /// Ends the hold of the group or queue `name` if a request that has just changed it confirms its settings. The request names
+    /// these keys, and found the settings `old`. A queue's own topic is included, unless it has limits of its own.
+    pub(in crate::queues) fn release_if_confirmed<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        old: &'a Settings,
+        named: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let find = || self.metadata.mirror().table().group(name).cloned();
+            if !find().is_some_and(|group| group.config.is_held()) && self.held_own_topic(name).is_none() {
+                return Ok(false);
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            let Some(group) = find() else { return Ok(false) };
+            if is_queue(&group)
+                && !tidemill_queue::confirms(name.as_str(), old, &group.config.settings, named)
+            {
+                return Ok(false);
+            }
+            let has_limits = self.held_own_topic(name).is_some_and(|topic| {
+                deleting_settings(&topic.config).iter().any(|limit| limit.key != DELETE_ON_ACK)
+            });
+            if has_limits {
+                return self.release(ctx, name, None, true).await.map(|()| true);
+            }
+            self.release_hold(ctx, name).await
         })
     }
 

@@ -4,8 +4,8 @@
 //! They are read from the declaration and the policies when they are needed, so they also apply to queues of earlier releases.
 
 use tidemill_queue::{
-    Options, Overflow, keys,
-    policy::{has_policy_route, queue_type},
+    keys,
+    policy::{STRATEGY, asks_at_least_once, has_policy_route, queue_type, sheds_messages},
 };
 use tidemill_types::{
     BookieState, GroupName, MemberRole, Replication, Settings, policy::QueueType, unenforced,
@@ -18,7 +18,6 @@ use super::{
 };
 use crate::{api::QueueInfo, names::without_secret};
 
-const STRATEGY: &str = "dead-letter-strategy";
 /// The arguments and policy keys that ask for a number of replicas. They take effect when a queue or stream is created.
 const REPLICA_ARGUMENTS: [&str; 3] =
     ["x-quorum-initial-group-size", "x-quorum-target-group-size", "x-initial-cluster-size"];
@@ -35,16 +34,6 @@ pub(crate) fn asks_for_protection(definition: &Settings) -> bool {
 
 fn argument<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.get(&format!("{}{name}", keys::DECLARED_ARGUMENT))
-}
-
-/// As in RabbitMQ, the argument wins over the policies' `definition`.
-fn asks_at_least_once(settings: &Settings, definition: &Settings) -> bool {
-    argument(settings, "x-dead-letter-strategy").or(definition.get(STRATEGY)) == Some("at-least-once")
-}
-
-/// Whether a length limit turns messages into dead letters. Keeping those would lift the limit, so as in RabbitMQ it is not done.
-fn sheds_messages(options: &Options) -> bool {
-    options.on_overflow().is_some_and(|overflow| overflow != Overflow::Reject)
 }
 
 /// The highest number of replicas that the arguments or the policies' `definition` ask for, or 0.
@@ -102,8 +91,7 @@ impl Catalog {
         // Most clusters have no bookies to spare, and need not match the policies again.
         let bookies =
             Some(self.writable_bookies()).filter(|n| *n > usize::from(Replication::default().copies))?;
-        // A change of its topic would end the hold of a restore.
-        let queue = self.stored_definition(name).ok().filter(|queue| !queue.options.held)?;
+        let queue = self.stored_definition(name).ok()?;
         let definition =
             resolve(&self.virtual_hosts(), name, &queue.record.config.settings).applied().definition;
         let target =

@@ -73,7 +73,8 @@ impl GroupConfigs {
                 Some(old) => affects_messages = self.prepare_change(ctx, old, config).await?,
                 None => self.prepare_creation(ctx, name, config).await?,
             }
-            self.catalog.mark_trimmed(name, old_options, config);
+            let permit = Box::pin(self.permit_first_reader(ctx, name, config)).await?;
+            self.catalog.mark_trimmed(name, old_options, permit.cover(&mut *config));
             self.catalog.mark_newest(name, old_options, config);
             self.catalog.mark_route(ctx, name, old, config).await?;
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config).await?;

@@ -4,7 +4,8 @@
 use futures::future::BoxFuture;
 use tidemill_group::Declare;
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, TopicName, Version, hold::RESTORE_HOLD,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Settings, TopicName, Version,
+    hold::RESTORE_HOLD,
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
@@ -25,7 +26,7 @@ fn without_hold(mut config: GroupConfig) -> GroupConfig {
 
 impl GroupConfigs {
     /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
-    /// removal. With `version`, it succeeds only if that is the current one. It ends the hold of a restore.
+    /// removal. With `version`, it succeeds only if that is the current one. It ends the hold of a restore, unless a policy can remove messages.
     ///
     /// # Errors
     /// `CONFLICT`, an invalid setting, a change of mode or one that would lose messages, or `UNKNOWN_GROUP` if there is nothing to remove.
@@ -37,23 +38,23 @@ impl GroupConfigs {
         config: Option<GroupConfig>,
     ) -> BoxFuture<'a, Result<Version, RequestError>> {
         Box::pin(async move {
-            let is_removal = config.is_none();
+            let settings = config.as_ref().map(|config| config.settings.clone());
             let version = self.replace_config(ctx, name.clone(), version, config).await?;
-            if is_removal { Ok(version) } else { self.confirm(ctx, &name, version).await }
+            let Some(settings) = settings else { return Ok(version) };
+            // No earlier setting is left that it does not name.
+            let named: Vec<&str> = settings.iter().map(|(key, _)| key).collect();
+            let is_released =
+                self.catalog.release_if_confirmed(ctx, &name, &Settings::default(), &named).await?;
+            Ok(self.version_after(&name, version, is_released))
         })
     }
 
-    /// Ends the hold of a group whose configuration has just got `version`, and returns its version afterwards.
-    async fn confirm(
-        &self,
-        ctx: &RequestContext,
-        name: &GroupName,
-        version: Version,
-    ) -> Result<Version, RequestError> {
-        if !self.catalog.release_hold(ctx, name).await? {
-            return Ok(version);
+    /// The version of a group whose configuration has just got `version`. A release of its hold gives it another.
+    fn version_after(&self, name: &GroupName, version: Version, is_released: bool) -> Version {
+        match self.metadata.mirror().table().group(name) {
+            Some(group) if is_released => group.version,
+            _ => version,
         }
-        Ok(self.metadata.mirror().table().group(name).map_or(version, |group| group.version))
     }
 
     /// [`Self::configure_group`], but a queue keeps its hold.
@@ -70,7 +71,7 @@ impl GroupConfigs {
                 if let Some(record) = self.groups.group_config(ctx, &name).await? {
                     self.check_group_deletion(record)?;
                 }
-                let permit = self.metadata.permit_group_removal(ctx, &name).await?;
+                let permit = self.permit_removal(ctx, &name).await?;
                 return self.groups.delete_group_config(ctx, name, version, permit).await;
             };
             let mut attempts = 0;
@@ -186,7 +187,7 @@ impl GroupConfigs {
         if let Some(config) = merged {
             let config = self.with_share_owner(ctx, group, config).await?;
             version = self.store_config(ctx, group, version, config).await?;
-            version = self.confirm(ctx, group, version).await?;
+            version = self.version_after(group, version, self.catalog.release_hold(ctx, group).await?);
         }
         Ok((version, declared || configured))
     }
@@ -225,7 +226,7 @@ impl GroupConfigs {
             match self.groups.group_config(ctx, group).await? {
                 Some(record) => {
                     self.check_group_deletion(record)?;
-                    let permit = self.metadata.permit_group_removal(ctx, group).await?;
+                    let permit = self.permit_removal(ctx, group).await?;
                     self.groups.remove_group_config(ctx, group, permit).await
                 }
                 None => deleted,

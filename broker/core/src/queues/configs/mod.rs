@@ -2,6 +2,7 @@
 
 pub(super) mod change;
 pub(super) mod checks;
+mod gate;
 mod groups;
 mod policies;
 mod replicas;

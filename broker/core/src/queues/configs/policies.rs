@@ -1,7 +1,7 @@
 //! Changes stored queues for their policies, by the rules for any change of their settings.
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Length, Options, Overflow, Row, deletions, keys};
+use tidemill_queue::{Length, Options, Overflow, Row, deletions, keys, policy::strategy_deletion};
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{
     ErrorCode, GroupName,
@@ -45,7 +45,7 @@ impl GroupConfigs {
         Box::pin(async move {
             let Ok(queue) = self.catalog.stored_definition(name) else { return Ok(()) };
             let settings = with_policies(hosts, name, &queue.record.config.settings);
-            let permit = self.catalog.permit_change(&queue.record, &settings)?;
+            let permit = self.catalog.permit_change_under(&queue.record, &settings, hosts)?;
             match self.check_new_limits(ctx, &queue, &permit.cover(Options::stored(&settings))).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(()),
                 checked => checked,
@@ -63,8 +63,14 @@ impl GroupConfigs {
         Box::pin(async move {
             let Ok(queue) = self.catalog.definition(name) else { return Ok(None) };
             let settings = &queue.record.config.settings;
-            let options = Options::stored(&with_policies(hosts, name, settings));
-            let stricter = stricter_keys(name, &queue.options, &options);
+            let (new, policies) =
+                (with_policies(hosts, name, settings), resolve(hosts, name, settings).applied());
+            let options = Options::stored(&new);
+            let mut stricter = stricter_keys(name, &queue.options, &options);
+            let before = resolve(&self.catalog.virtual_hosts(), name, settings).applied().definition;
+            stricter.extend(
+                strategy_deletion((settings, &before), (&new, &policies.definition)).map(|end| end.key),
+            );
             if stricter.is_empty() {
                 return Ok(None);
             }
@@ -78,7 +84,7 @@ impl GroupConfigs {
             }
             Ok(Some(PolicyEffect {
                 queue: name.to_string(),
-                policies: resolve(hosts, name, settings).applied(),
+                policies,
                 stricter,
                 over_limit,
                 options,

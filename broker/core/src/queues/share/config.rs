@@ -61,8 +61,20 @@ impl ShareGroups {
         change: impl Fn(&mut ShareConfig) + Sync,
     ) -> Result<(), RequestError> {
         authorize(ctx, Permission::Configure, Resource::Group(group.as_str()))?;
+        let old =
+            self.metadata.mirror().table().group(group).map(|old| old.config.clone()).unwrap_or_default();
         self.edit_share_config(ctx, group, &change).await?;
-        self.catalog.release_hold(ctx, group).await.map(drop)
+        // The request names what it sets where nothing is set, and what it removes.
+        let (mut set, mut kept) = (ShareConfig::of(&old), ShareConfig::of(&old));
+        set.settings = tidemill_types::Settings::default();
+        change(&mut set);
+        change(&mut kept);
+        let removed = old
+            .settings
+            .iter()
+            .filter(|(key, _)| tidemill_queue::Row::find(key).is_some() && kept.settings.get(key).is_none());
+        let named: Vec<&str> = set.settings.iter().chain(removed).map(|(key, _)| key).collect();
+        self.catalog.release_if_confirmed(ctx, group, &old.settings, &named).await.map(drop)
     }
 
     /// Fails if the name belongs to a consumer group. Call it only if it does not belong to a queue.
