@@ -1,6 +1,7 @@
 //! Describes what a change of a queue's settings can remove.
 
-use tidemill_client::v1;
+use tidemill_client::{Client, ClientError, ErrorCode, Subcode, v1};
+use tidemill_queue::Options;
 use tidemill_types::{
     Settings,
     setting::{Deletion, sentence},
@@ -20,6 +21,38 @@ pub(crate) fn of(queue: &v1::Queue, after: &Settings) -> Option<String> {
     let messages = total(&queue.counts.unwrap_or_default());
     (!found.is_empty())
         .then(|| format!("in queue {}, which holds {messages} messages, {}", queue.name, sentence(&found)))
+}
+
+/// Whether an exchange routes this key anywhere, or `None` if the user may not ask.
+async fn is_routed(client: &Client, exchange: &str, key: &str) -> Result<Option<bool>, ClientError> {
+    let (exchange, routing_key) = (exchange.to_owned(), key.to_owned());
+    let request = v1::ExplainRouteRequest { exchange, routing_key, ..Default::default() };
+    match client.exchanges().explain(request).await {
+        Ok(explained) => Ok(Some(!explained.routes.is_empty())),
+        Err(error) if error.subcode() == Some(Subcode::UNKNOWN_EXCHANGE) => Ok(Some(false)),
+        Err(error) if error.code == Some(ErrorCode::PermissionDenied) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// The loss of dead letters if `after` gives them an exchange or a routing key without a binding, while they have one now.
+pub(crate) async fn of_route(
+    client: &Client,
+    queue: &v1::Queue,
+    after: &Settings,
+) -> Result<Option<String>, ClientError> {
+    let route = |settings: &Settings| {
+        let options = Options::stored(settings);
+        options.dead_letter_exchange.filter(|name| !name.is_empty()).zip(options.dead_letter_key)
+    };
+    let (Some(old), Some(new)) = (route(&queue.settings.iter().collect()), route(after)) else {
+        return Ok(None);
+    };
+    let is_broken = old != new
+        && is_routed(client, &old.0, &old.1).await? == Some(true)
+        && is_routed(client, &new.0, &new.1).await? == Some(false);
+    let (name, (exchange, key)) = (&queue.name, new);
+    Ok(is_broken.then(|| format!("exchange {exchange} has no binding for the key {key}, so it drops the dead letters of queue {name}")))
 }
 
 #[cfg(test)]

@@ -280,10 +280,9 @@ async fn confirm_losses(
     for (key, value) in changes {
         after.set(key, Some(value.clone()).filter(|value| !value.is_empty()));
     }
-    match losses::of(&queue, &after) {
-        Some(consequence) => confirm.ask(consequence).await,
-        None => Ok(()),
-    }
+    let of_route = losses::of_route(client, &queue, &after).await?;
+    let consequences: Vec<String> = losses::of(&queue, &after).into_iter().chain(of_route).collect();
+    if consequences.is_empty() { Ok(()) } else { confirm.ask(consequences.join("; ")).await }
 }
 
 impl Receipts {

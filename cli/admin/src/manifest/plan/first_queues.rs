@@ -11,9 +11,10 @@ use tidemill_types::{StartAt, setting::sentence};
 
 use super::{
     adoption,
-    finding::{Effect, Findings},
+    finding::Findings,
     groups,
     objects::Change,
+    protection::{self, Protected},
     readers::topics_of,
 };
 
@@ -30,7 +31,12 @@ pub(super) fn loss(group: &ConsumerGroup, topic: &str) -> Option<String> {
     Some(format!("queue {} is the first to read topic {topic}, which has deleteOnAck, so {how}", queue.name))
 }
 
-pub(super) fn plan(groups: &Change<ConsumerGroup>, topics: &Change<Topic>, findings: &mut Findings) {
+pub(super) fn plan(
+    groups: &Change<ConsumerGroup>,
+    topics: &Change<Topic>,
+    protected: &Protected<'_>,
+    findings: &mut Findings,
+) {
     let freeing = topics.old.values().filter(|old| old.spec["deleteOnAck"] == true);
     let mut unread: BTreeSet<_> =
         freeing.map(|old| (old.object.cluster_key(), old.object.topic_name().to_owned())).collect();
@@ -44,7 +50,11 @@ pub(super) fn plan(groups: &Change<ConsumerGroup>, topics: &Change<Topic>, findi
             if unread.contains(&(new.object.cluster_key(), topic.clone()))
                 && let Some(message) = loss(&new.object, &topic)
             {
-                findings.add(&new.origin, Effect::RecordsDeleted, message);
+                let protector =
+                    protected.topics_of(&new.object).find(|item| item.object.topic_name() == topic);
+                let (effect, message) =
+                    protection::deletion(protector.map(|item| item.origin.id.to_string()), message);
+                findings.add(&new.origin, effect, message);
             }
         }
     }

@@ -42,7 +42,7 @@ pub(super) fn plan(
                 }
             }
             Step::Remove(old) => {
-                remove(old, findings);
+                remove(old, protected.keeper_of(&old.object, change).as_deref(), findings);
                 removed.insert(subscription(&old.object), old.object.group_name());
             }
         }
@@ -165,13 +165,17 @@ fn report_losses(
     }
 }
 
-fn remove(old: &Item<ConsumerGroup>, findings: &mut Findings) {
+fn remove(old: &Item<ConsumerGroup>, keeper: Option<&str>, findings: &mut Findings) {
     let name = old.object.group_name();
     let plan = run(&old.object, ClusterGate::Open, Some(applied(&old.object)), true);
     let (effect, message) = match plan.actions.first() {
         Some(GroupAction::Remove { .. }) if old.object.spec.mode == GroupMode::Stream => (
             Effect::GroupDeleted,
             format!("group {name} is deleted with its offsets, once it has no members"),
+        ),
+        Some(GroupAction::Remove { .. }) if let Some(topic) = keeper => (
+            Effect::Advice,
+            format!("queue {name} is kept and no longer managed, because {topic} has deletion protection"),
         ),
         Some(GroupAction::Remove { .. }) => (
             Effect::GroupDeleted,

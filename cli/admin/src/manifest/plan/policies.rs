@@ -6,7 +6,7 @@ use tidemill_client::{PolicyChange, v1};
 use tidemill_crd::{Cluster, plan::plan_policies};
 use tidemill_queue::{
     Options, keys,
-    policy::{QUORUM_DELIVERY_LIMIT, with_policy},
+    policy::{QUORUM_DELIVERY_LIMIT, STRATEGY, asks_at_least_once, with_policy},
 };
 use tidemill_topic_config::Defaults;
 use tidemill_types::{
@@ -107,7 +107,6 @@ fn losses(target: Target, old: &Settings, new: &Settings) -> Vec<(Effect, &'stat
 }
 
 fn stricter_for_queues(queue_type: QueueType, old: &Settings, new: &Settings) -> Vec<&'static str> {
-    const STRATEGY: &str = "dead-letter-strategy";
     // The queues are not known. This one lets every key take effect: it can expire, and it has a length that can overflow.
     let plain: Settings =
         [(keys::DECLARED_DURABLE, "true".to_owned()), (keys::MAX_LENGTH, i64::MAX.to_string())]
@@ -125,7 +124,7 @@ fn stricter_for_queues(queue_type: QueueType, old: &Settings, new: &Settings) ->
             deletions.iter().filter_map(|deletion| tidemill_queue::Row::find(deletion.key)?.setting.policy),
         );
     }
-    let keeps_unrouted = |definition: &Settings| definition.get(STRATEGY) == Some("at-least-once");
+    let keeps_unrouted = |definition: &Settings| asks_at_least_once(&Settings::default(), definition);
     stricter.extend((keeps_unrouted(old) && !keeps_unrouted(new)).then_some(STRATEGY));
     stricter
 }

@@ -2,7 +2,10 @@
 
 use tidemill_client::v1;
 use tidemill_crd::{ConsumerGroup, Topic, group::GroupMode, plan::Declares};
-use tidemill_types::protection::{DELETE_ON_ACK, TOPIC_KEY};
+use tidemill_types::{
+    gate::{Cause, StoppedBy},
+    protection::{DELETE_ON_ACK, TOPIC_KEY},
+};
 
 use super::{
     clusters::Clusters,
@@ -54,6 +57,18 @@ impl<'a> Protected<'a> {
         Self { queues: queues.map(|(_, item)| item).collect(), topics: kept.map(|(_, item)| item).collect() }
     }
 
+    /// The topics of a queue that protect its messages.
+    pub(super) fn topics_of(&self, queue: &ConsumerGroup) -> impl Iterator<Item = &'a Item<Topic>> {
+        self.topics.iter().copied().filter(|topic| reads(queue, &topic.object))
+    }
+
+    /// The protected topic that keeps a removed queue, because it would free the records that only this one of its queues needs.
+    pub(super) fn keeper_of(&self, queue: &ConsumerGroup, groups: &Change<ConsumerGroup>) -> Option<String> {
+        let is_shared =
+            |topic: &&Item<Topic>| groups.new.values().any(|other| reads(&other.object, &topic.object));
+        self.topics_of(queue).find(is_shared).map(|topic| topic.origin.id.to_string())
+    }
+
     /// The protected queue that reads a topic.
     pub(super) fn reader_of(&self, topic: &Topic) -> Option<String> {
         self.queues.iter().find(|queue| reads(&queue.object, topic)).map(|queue| queue.origin.id.to_string())
@@ -74,15 +89,16 @@ impl<'a> Protected<'a> {
     /// What protects the messages of a queue that changes from `old` to `new`.
     pub(super) fn of_queue(&self, old: &Item<ConsumerGroup>, new: &Item<ConsumerGroup>) -> Option<String> {
         let own = (is_protected(old) && is_protected(new)).then_some(&new.origin);
-        let topic =
-            || self.topics.iter().find(|topic| reads(&old.object, &topic.object)).map(|topic| &topic.origin);
+        let topic = || self.topics_of(&old.object).next().map(|topic| &topic.origin);
         own.or_else(topic).map(|origin| origin.id.to_string())
     }
 }
 
 /// The effect of a change of which `message` says that it deletes records, and the text of its finding.
 pub(super) fn deletion(protector: Option<String>, message: String) -> (Effect, String) {
-    let Some(protector) = protector else { return (Effect::RecordsDeleted, message) };
+    let (Some(protector), StoppedBy::Protection) = (protector, Cause::Change.stopped_by()) else {
+        return (Effect::RecordsDeleted, message);
+    };
     let remedy = "set its deletionProtection to false to allow that";
     (
         Effect::Rejected,

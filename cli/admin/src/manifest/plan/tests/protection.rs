@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{check, cluster, object, topic};
+use super::{check, cluster, effects, object, plan, topic};
 use crate::manifest::plan::finding::Effect::*;
 
 fn orders(time: &str, protection: Option<bool>) -> Value {
@@ -40,4 +40,40 @@ fn a_protected_queue_protects_its_messages_and_its_topic() {
     check(&base, &[orders("90d", None), queue("1h", false)], &[RecordsDeleted]);
     check(&base, &[orders("7d", None), queue("1d", true)], &[Rejected]);
     check(&base, &[], &[Retained, Retained]);
+}
+
+fn reader(name: &str, mut spec: Value) -> Value {
+    (spec["mode"], spec["deletionPolicy"]) = (json!("Queue"), json!("Delete"));
+    object("ConsumerGroup", &format!("data/{name}"), spec)
+}
+
+#[test]
+fn a_protected_topic_that_deletes_on_acknowledgement_keeps_what_no_queue_has_read() {
+    let orders = || topic("data/orders", json!({"deleteOnAck": true, "deletionProtection": true}));
+    let slow = || reader("slow", json!({"topics": ["orders"]}));
+    let brief = || reader("brief", json!({"topics": ["orders"], "delivery": {"ttl": "1s"}}));
+    assert!(effects(&plan(&[orders()], &[orders(), brief()])).contains(&Rejected));
+    assert!(!effects(&plan(&[orders(), slow()], &[orders(), slow(), brief()])).contains(&Rejected));
+    check(&[orders(), slow(), brief()], &[orders(), brief()], &[Advice]);
+}
+
+#[test]
+fn dead_letters_are_followed_through_the_bindings() {
+    let all = |kind: &str, bound: &str, key: Option<&str>, is_protected: bool| {
+        let delivery = json!({"deadLetterExchange": "dead", "deadLetterRoutingKey": key});
+        [
+            object("Exchange", "data/dead", json!({"type": kind})),
+            reader("letters", json!({"bindings": [{"exchange": "dead", "key": bound}]})),
+            reader("jobs", json!({"delivery": delivery, "deletionProtection": is_protected})),
+        ]
+    };
+    let direct = |key, is_protected| all("Direct", "failed", key, is_protected);
+    check(&direct(Some("failed"), false), &direct(Some("failures"), false), &[RecordsDeleted]);
+    check(&direct(Some("failed"), true), &direct(Some("failures"), true), &[Rejected]);
+    check(&direct(Some("failed"), true), &direct(None, true), &[Rejected]);
+    check(&direct(Some("a"), true), &direct(Some("b"), true), &[UnknownReference]);
+    check(&direct(None, true), &direct(Some("failed"), true), &[]);
+    check(&all("Topic", "a.*", Some("a.b"), true), &all("Topic", "a.*", Some("a.c"), true), &[]);
+    let narrowed = plan(&all("Topic", "a.#", None, true), &all("Topic", "a.*", None, true));
+    assert!(effects(&narrowed).contains(&Rejected));
 }
