@@ -55,7 +55,13 @@ impl FolderArgs {
         fs::create_dir_all(&self.folder).map_err(failed("create", &self.folder))?;
         let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace(['-', ':'], "");
         let name = format!("{time}-{cluster}.backup");
-        let (file, keep) = (self.folder.join(&name), usize::from(self.keep));
+        let (file, mut keep) = (self.folder.join(&name), usize::from(self.keep));
+        if state.may_be_copy() {
+            keep = usize::MAX;
+            tidemill_cli_common::output::note(
+                "note: no backup is deleted, because the cluster that this one was restored from may still run",
+            );
+        }
         // On a full disk, lowering --keep has to make room first.
         self.prune(cluster, &file, keep)?;
         files::replace(&file, bytes, files::PRIVATE).map_err(failed("write", &file))?;

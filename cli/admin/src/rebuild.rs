@@ -112,6 +112,7 @@ pub fn describe(status: &RebuildStatus, returned: &[Returned], max_named: usize)
             let progress = &record.progress;
             if let Some(report) = &record.report {
                 lines.extend(describe_report(report));
+                lines.push(tidemill_types::restore::PROTECTION_IS_OLD.to_owned());
                 lines.push(ERASURES_UNDONE.to_owned());
                 lines.extend(returned.iter().take(max_named).map(describe_returned));
                 if returned.len() > max_named {

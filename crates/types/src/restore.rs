@@ -20,6 +20,9 @@ pub const IMPORT_PIECE_LEN: usize = 1 << 20;
 pub const REVOKED_ACCESS_RETURNS: &str = "passwords, tokens, SQS keys, grants and users that were revoked after the backup \
     work again; before clients connect, repeat those changes with `tidemill user alter`, `rotate` or `delete`";
 
+/// What a restore says about deletion protection.
+pub const PROTECTION_IS_OLD: &str = "deletion protection is as it was at the backup; turn it on again for the topics and queues that got it later";
+
 /// What the quorum remembers about restores. It is empty in a cluster that was never restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreRecord {

@@ -68,6 +68,7 @@ pub(super) async fn run(
     if plan.state.user_count() > 0 {
         tracing::warn!("{REVOKED_ACCESS_RETURNS}");
     }
+    tracing::warn!("{}", tidemill_types::restore::PROTECTION_IS_OLD);
     for what in &plan.left_out {
         tracing::info!(what, "left out of the restore");
     }

@@ -17,6 +17,13 @@ impl State {
         self.restore.access.is_drill
     }
 
+    /// Whether a restored cluster has found another writer's stamp in its bucket, and has not seen it stop. It may then be a copy of
+    /// a cluster that still runs.
+    #[must_use]
+    pub fn may_be_copy(&self) -> bool {
+        self.restore.access.takeover.is_some_and(|takeover| !takeover.is_complete)
+    }
+
     pub(super) fn check_drill_level(&self) -> Result<(), Rejection> {
         let level = self.counters.feature_level;
         if level < DRILL_LEVEL {
