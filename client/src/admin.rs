@@ -225,6 +225,16 @@ impl Admin {
         Box::pin(async move { response.await.map(drop) })
     }
 
+    /// Lowers the cluster's stored time to what its clocks show, after they were wrongly ahead. With `dry_run`, it only returns
+    /// the two times.
+    ///
+    /// # Errors
+    /// `FEATURE_LEVEL_TOO_LOW` below feature level 19.
+    pub fn lower_time(&self, dry_run: bool) -> Reply<'_, v1::LowerTimeResponse> {
+        let request = v1::LowerTimeRequest { dry_run };
+        self.client.call_any("lower the stored time", rpc!(self.epoch, admin.lower_time(request)))
+    }
+
     /// One page of ledgers in order of id; `after` of the next page is the last id of this one.
     ///
     /// # Errors

@@ -118,7 +118,8 @@ def provoke(cluster: Cluster, source: Cluster, prometheus: str, folder: Path) ->
     spread_alerts = ("TidemillNodeHoldsQuorum", "TidemillZoneHoldsQuorum")
     for alert in spread_alerts:
         wait_until(f"{alert} for a single bookie", partial(fires, alert, "full"))
-    for alert in (*cluster_alerts, *mirror_alerts, *spread_alerts, "TidemillClockSkew"):
+    clock_alerts = ("TidemillClockSkew", "TidemillStoredTimeAhead")
+    for alert in (*cluster_alerts, *mirror_alerts, *spread_alerts, *clock_alerts):
         wait_until(f"{alert} to be quiet on a healthy cluster", partial(is_quiet, alert))
     if fires("TidemillQueueLostMessages", "demo"):
         raise CheckError("TidemillQueueLostMessages fires although the queue has lost nothing")

@@ -98,7 +98,7 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
     let m = node.raft.metrics().borrow_watched().clone();
     let state = node.machine.state();
     let audit = node.duties.audited().unwrap_or_default();
-    let oldest = if audit.oldest_ms == 0 { 0 } else { (state.wall_ms() - audit.oldest_ms).max(0) / 1_000 };
+    let oldest = audit.waiting_ms.unwrap_or(0) / 1_000;
     let bookies = |wanted| {
         let all = state.members().filter(|m| m.role == MemberRole::Bookie);
         all.filter(|m| m.state == wanted).count() as u64
@@ -129,7 +129,7 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
         (
             "repair_oldest_seconds",
             "How long the oldest under-replicated ledger has waited (leader only)",
-            u64::try_from(oldest).unwrap_or(0),
+            oldest,
         ),
         ("repairs_in_progress", "Repairs in progress (leader only)", audit.in_progress.into()),
         (

@@ -17,7 +17,7 @@ const DISK_LEVELS = { optimum: 0, low: 84.5, high: 94.5 };
 /** The ledgers that lack replicas once the oldest repair is overdue, as `tidemill cluster health` counts them. */
 function underReplicated(cluster) {
   const { repair } = cluster;
-  if (!repair?.ledgers || cluster.quorumTimeMs - repair.oldestMs < REPAIR_OVERDUE_MS) return 0;
+  if (!repair?.ledgers || (repair.waitingMs ?? cluster.quorumTimeMs - repair.oldestMs) < REPAIR_OVERDUE_MS) return 0;
   const has = (state) => cluster.bookies.some((b) => b.state === state);
   return has("draining") && !has("lost") ? cluster.underReplicated : repair.ledgers;
 }

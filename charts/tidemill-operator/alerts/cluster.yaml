@@ -87,6 +87,15 @@ groups:
         annotations:
           summary: "A member's clock is more than 5 seconds off."
           runbook_url: docs/ops/alerts.md#tidemillclockskew
+      - alert: TidemillStoredTimeAhead
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_stored_time_ahead_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Retention is paused, because the clocks were ahead."
+          runbook_url: docs/ops/alerts.md#tidemillstoredtimeahead
       - alert: TidemillReplicasDiffer
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent) > 0

@@ -1,7 +1,7 @@
 //! `tidemill admin`: recovery, backups and upgrades.
 
 use clap::Subcommand;
-use tidemill_cli_common::{connect, error::CliError, global::Global, output};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output, progress::time};
 use tidemill_client::v1;
 use tidemill_types::ErrorCode;
 
@@ -40,6 +40,12 @@ pub enum AdminCommand {
         /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
+    },
+    /// Lower the cluster's stored time to what its clocks show, so that retention continues after they were wrongly ahead.
+    LowerTime {
+        /// Confirmation.
+        #[command(flatten)]
+        sure: Sure,
     },
 }
 
@@ -116,6 +122,26 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
             confirm.ask("this makes the cluster forget its bucket".to_owned()).await?;
             client.admin().forget_bucket().await?;
             output::print("the cluster no longer expects a bucket\n")
+        }),
+        AdminCommand::LowerTime { sure } => connect::run(global, |client| async move {
+            let mut times = client.admin().lower_time(true).await?;
+            if times.current_ms < times.previous_ms {
+                let (from, to) = (time(times.previous_ms), time(times.current_ms));
+                let what = format!(
+                    "this lowers the stored time from {from} to {to}; if the real time is later than that, new records will expire early"
+                );
+                sure.ask_async(&what).await?;
+                times = client.admin().lower_time(false).await?;
+            }
+            output::print(&if times.current_ms < times.previous_ms {
+                format!(
+                    "lowered the stored time from {} to {}\n",
+                    time(times.previous_ms),
+                    time(times.current_ms)
+                )
+            } else {
+                "the stored time is not ahead of the clocks\n".to_owned()
+            })
         }),
         AdminCommand::Metadata(command) => crate::metadata::run(global, command),
         AdminCommand::Rebuild(command) => crate::rebuild::run(global, command),

@@ -81,7 +81,8 @@ fn print_status(
         "underReplicated": s.under_replicated,
         "quorumTimeMs": s.quorum_time_ms,
         "repair": s.repair.as_ref().map(|r| json!({
-            "ledgers": r.ledgers, "oldestMs": r.oldest_ms, "bytes": r.bytes, "inProgress": r.in_progress,
+            "ledgers": r.ledgers, "oldestMs": r.oldest_ms, "waitingMs": r.waiting_ms,
+            "bytes": r.bytes, "inProgress": r.in_progress,
             "etaMs": r.eta_ms, "stuck": r.stuck, "unlinked": r.unlinked, "divergent": r.divergent,
         })),
         "drains": s.drains.iter().map(crate::bookie_drain::drain_json).collect::<Vec<_>>(),
@@ -171,7 +172,7 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
         None => "repairs:                   unknown, the quorum leader is unreachable\n".to_owned(),
         Some(r) if r.ledgers == 0 => "repairs:                   nothing to do\n".to_owned(),
         Some(r) => {
-            let age = short(s.quorum_time_ms - r.oldest_ms);
+            let age = short(crate::health::repair_age_ms(s, r));
             let eta = match r.eta_ms {
                 ms if ms < 0 => "not known yet".to_owned(),
                 ms => short(ms),

@@ -22,8 +22,8 @@ const STATUS_GRACE: Duration = Duration::from_secs(3);
 const ISOLATED_TIMEOUT: Duration = Duration::from_secs(4);
 /// At most this many brokers without a session are asked whether they are isolated.
 const MAX_ABSENT: usize = 32;
-/// Every failover and many closed ledgers need a short repair. The quorum's clock advances in steps of 10 seconds, so this
-/// difference means that at least 10 have passed.
+/// Every failover and many closed ledgers need a short repair. Older versions measure its age in steps of 10 seconds, so
+/// this means that at least 10 have passed.
 const REPAIR_OVERDUE_MS: i64 = 15_000;
 
 /// The cluster's status, and what its brokers report as failing.
@@ -169,11 +169,16 @@ fn reduced_redundancy(status: &v1::ClusterStatusResponse) -> Vec<String> {
     messages
 }
 
+/// How long the oldest repair has waited. Older versions report only when it began.
+pub(crate) fn repair_age_ms(status: &v1::ClusterStatusResponse, repair: &v1::RepairStatus) -> i64 {
+    let waiting_ms = repair.waiting_ms.and_then(|ms| i64::try_from(ms).ok());
+    waiting_ms.unwrap_or(status.quorum_time_ms.saturating_sub(repair.oldest_ms))
+}
+
 /// The number of ledgers that lack replicas, once the oldest repair is overdue.
 fn under_replicated(status: &v1::ClusterStatusResponse) -> u64 {
-    let is_overdue = |repair: &&v1::RepairStatus| {
-        repair.ledgers > 0 && status.quorum_time_ms.saturating_sub(repair.oldest_ms) >= REPAIR_OVERDUE_MS
-    };
+    let is_overdue =
+        |repair: &&v1::RepairStatus| repair.ledgers > 0 && repair_age_ms(status, repair) >= REPAIR_OVERDUE_MS;
     let Some(repair) = status.repair.as_ref().filter(is_overdue) else { return 0 };
     let has = |state: &str| status.members.iter().any(|m| m.role == "bookie" && m.state == state);
     // The repairs of a drain move replicas that still exist.

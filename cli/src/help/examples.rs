@@ -128,6 +128,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("admin feature-level show", ""),
     ("admin feature-level raise", "--yes"),
     ("admin forget-bucket", ""),
+    ("admin lower-time", ""),
     ("admin metadata export", "metadata.backup"),
     ("admin metadata backup", "backups --keep 24"),
     ("admin metadata restore", "s3://my-bucket/prod --meta meta-0:7450,meta-1:7450,meta-2:7450"),

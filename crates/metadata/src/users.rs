@@ -64,6 +64,19 @@ impl Users {
         copy
     }
 
+    /// Dates the rotations after `now_ms` back to it, so that their previous tokens expire.
+    pub(crate) fn restamp_rotations(&mut self, now_ms: i64) {
+        let users = self.records.iter().map(|(_, user)| user);
+        let ahead = users.filter(|user| user.credential.previous().is_some_and(|p| p.rotated_ms > now_ms));
+        for mut user in ahead.map(|user| UserRecord::clone(user)).collect::<Vec<_>>() {
+            if let UserCredentials::Rotated { previous, .. } = &mut user.credential {
+                previous.rotated_ms = now_ms;
+            }
+            self.version += 1;
+            self.records.insert(user.name.clone(), Arc::new(UserRecord { version: self.version, ..user }));
+        }
+    }
+
     fn put(&mut self, user: &UserRecord) -> Result<(), Rejection> {
         user.check().map_err(|e| invalid(e.field, format_args!("expected {}", e.allowed)))?;
         let current = self.records.get(&user.name);

@@ -19,24 +19,55 @@ const KEPT: usize = 5;
 /// Identifies a catalog. Newer catalogs sort last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CatalogKey {
-    /// The quorum's time before the snapshot was taken, in milliseconds since the Unix epoch.
-    pub created_ms: i64,
+    /// Where it sorts: at `created_ms`, or later if the quorum's time has been lowered.
+    sorted_ms: i64,
     /// The revision of the snapshot.
     pub revision: Revision,
+    /// The quorum's time before the snapshot was taken, in milliseconds since the Unix epoch.
+    pub created_ms: i64,
+}
+
+/// The time under which a snapshot sorts after an earlier one. Each is a time in ms and a revision.
+pub(crate) fn sort_time((own_ms, own): (i64, Revision), (earlier_ms, earlier): (i64, Revision)) -> i64 {
+    // Revisions start again after a restore of the quorum. Otherwise they decide, also between two brokers that write at once.
+    own_ms.max(earlier_ms.saturating_add((own < earlier).into()))
 }
 
 impl CatalogKey {
+    /// The key of a snapshot with this time and revision.
+    #[must_use]
+    pub fn new(created_ms: i64, revision: Revision) -> Self {
+        Self { sorted_ms: created_ms, revision, created_ms }
+    }
+
+    /// Makes it sort after `earlier`, even if that has a later time. `earlier` MUST have existed before the snapshot was taken.
+    /// The result may need feature level 19.
+    #[must_use]
+    pub fn after(self, earlier: Self) -> Self {
+        let sorted_ms = sort_time((self.sorted_ms, self.revision), (earlier.sorted_ms, earlier.revision));
+        Self { sorted_ms, ..self }
+    }
+
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let name = path.strip_prefix(FOLDER)?.strip_prefix('/')?.strip_suffix(".catalog")?;
-        let (created_ms, revision) = name.split_once('-')?;
-        let key = Self { created_ms: created_ms.parse().ok()?, revision: Revision(revision.parse().ok()?) };
+        let (sorted_ms, rest) = name.split_once('-')?;
+        let (revision, created_ms) = rest.split_once('-').unwrap_or((rest, sorted_ms));
+        let key = Self {
+            sorted_ms: sorted_ms.parse().ok()?,
+            revision: Revision(revision.parse().ok()?),
+            created_ms: created_ms.parse().ok()?,
+        };
         (key.to_string() == path).then_some(key)
     }
 }
 
 impl fmt::Display for CatalogKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FOLDER}/{:020}-{:020}.catalog", self.created_ms, self.revision.0)
+        write!(f, "{FOLDER}/{:020}-{:020}", self.sorted_ms, self.revision.0)?;
+        if self.created_ms != self.sorted_ms {
+            write!(f, "-{:020}", self.created_ms)?;
+        }
+        f.write_str(".catalog")
     }
 }
 

@@ -9,6 +9,7 @@ use tidemill_types::Revision;
 use crate::{
     Store, StoreError,
     backend::MAX_WHOLE_OBJECT,
+    catalog::sort_time,
     format::{self, Magic},
 };
 
@@ -20,7 +21,8 @@ const KEPT: usize = 5;
 /// Identifies a recovery point. Those that were saved later sort last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PointKey {
-    /// The quorum's time in the metadata that the objects were looked up in, in milliseconds since the Unix epoch.
+    /// The quorum's time in the metadata that the objects were looked up in, in milliseconds since the Unix epoch. It is later
+    /// if that time has been lowered.
     pub saved_ms: i64,
     /// The revision of that metadata.
     pub revision: Revision,
@@ -29,6 +31,13 @@ pub struct PointKey {
 }
 
 impl PointKey {
+    /// Makes it sort after `earlier`, even if that has a later time. `earlier` MUST have existed before the metadata was read.
+    #[must_use]
+    pub fn after(self, earlier: Self) -> Self {
+        let saved_ms = sort_time((self.saved_ms, self.revision), (earlier.saved_ms, earlier.revision));
+        Self { saved_ms, ..self }
+    }
+
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let name = path.strip_prefix(FOLDER)?.strip_prefix('/')?.strip_suffix(".point")?;
         let [saved_ms, revision, time_ms] = name.split('-').collect::<Vec<_>>()[..] else { return None };

@@ -8,6 +8,8 @@ use crate::{Now, Rules, event::Indexed, groups::Groups, retries::Retries, sizes:
 
 /// Messages that are appended within this time share one entry of [`Backlog::ages`].
 const AGE_STEP_MS: i64 = 1_000;
+/// A smaller step back is an ordinary correction of the clock.
+const MIN_STEP_BACK_MS: i64 = 1_000;
 /// The memory of one entry of [`Backlog::ages`].
 const AGE_BYTES: u64 = 56;
 
@@ -34,6 +36,8 @@ pub(crate) struct Backlog {
     /// The messages of each priority above 0.
     pub(crate) priorities: BTreeMap<u8, RoaringTreemap>,
     pub(crate) delayed: Timers,
+    /// The time of the last operation, if a jump was not trusted yet then. It is not stored.
+    during_jump: Option<Now>,
     /// A run stays whole until its last message has left, so it also covers offsets that are not live.
     pub(crate) expiring: Timers,
     /// The first and last append time of the messages from an offset up to the next entry.
@@ -245,16 +249,44 @@ impl Backlog {
         now.jump.is_none_or(|jump| self.append_ms(offset) >= jump.boundary_ms)
     }
 
+    /// Whether a delay that ends after a jump counts by the later candidate. After a jump back, that continues the time in which
+    /// all of them began. The delay of a message that was delivered is a retry's, and is as recent as that.
+    fn waits_by_later(&self, offset: u64, now: Now) -> bool {
+        now.jump.is_some_and(|jump| jump.is_back)
+            || self.is_after_jump(offset, now)
+            || self.delivered.contains(offset)
+    }
+
+    /// The time goes back when a jump back is trusted, or a jump ahead is undone. The delays then go back with it, so that they
+    /// keep their lengths. Call it before a delay is set or ended.
+    pub(crate) fn follow_time(&mut self, now: Now) {
+        if self.during_jump.is_some_and(|last| now.mono < last.mono) {
+            return;
+        }
+        let last = std::mem::replace(&mut self.during_jump, now.jump.and(Some(now)));
+        let Some((last, jump)) = last.and_then(|last| Some((last, last.jump?))) else { return };
+        let passed_ms = i64::try_from(now.mono.saturating_sub(last.mono).as_millis()).unwrap_or(i64::MAX);
+        let back_ms = last.wall_ms.saturating_add(passed_ms).saturating_sub(now.wall_ms);
+        if back_ms < MIN_STEP_BACK_MS {
+            return;
+        }
+        let moved = self.delayed.runs();
+        let moved =
+            moved.filter(|(run, at_ms)| *at_ms >= jump.boundary_ms && self.waits_by_later(run.start, last));
+        for (run, at_ms) in moved.collect::<Vec<_>>() {
+            self.delayed.set(run, at_ms.saturating_sub(back_ms));
+        }
+    }
+
     /// Ends the delays that are over.
     pub(crate) fn wake(&mut self, now: Now) {
+        self.follow_time(now);
         let now_ms = self.wall_ms_for_oldest(now);
         while let Some(run) = self.delayed.pop_due(now_ms) {
             run.for_each(|offset| self.refresh(offset));
         }
-        // The delay of a message that was delivered is a retry's, and is as recent as that.
-        let recent = self.due_after_jump(&self.delayed, now);
         let recent =
-            recent.filter(|run| self.is_after_jump(run.start, now) || self.delivered.contains(run.start));
+            self.due_after_jump(&self.delayed, now).filter(|run| self.waits_by_later(run.start, now));
         for run in recent.collect::<Vec<_>>() {
             self.delayed.remove(run.clone());
             run.for_each(|offset| self.refresh(offset));

@@ -18,7 +18,15 @@ pub struct Now {
 }
 
 impl Now {
-    /// The time by which the delay of a message that was appended at `append_ms` ends.
+    /// The time by which the delay of a message that was appended at `append_ms` ends. After a jump back, a stamp that the earlier
+    /// candidate has not reached can only come from the later one.
+    pub(crate) fn wall_ms_for_delay(self, append_ms: i64) -> i64 {
+        let is_later =
+            self.jump.is_some_and(|jump| jump.is_back && append_ms > jump.earlier_ms(self.wall_ms));
+        if is_later { self.wall_ms } else { self.wall_ms_for(append_ms) }
+    }
+
+    /// The time by which a message that was appended at `append_ms` expires.
     pub(crate) fn wall_ms_for(self, append_ms: i64) -> i64 {
         self.jump
             .filter(|jump| append_ms < jump.boundary_ms)

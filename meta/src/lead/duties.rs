@@ -366,7 +366,7 @@ async fn ticks(node: &Arc<Node>, term: u64) {
         }
         let command = Command::Tick { wall_ms: tick.wall_ms, jump: tick.jump };
         if node.propose_own(Some(term), command).await {
-            purges(node, term, tick.jump).await;
+            purges(node, term, tick).await;
             tokio::select! {
                 () = sleep(Duration::from_millis(node.config.tick_ms)) => {}
                 () = node.duties.time.tick_now.notified() => {}
@@ -379,13 +379,13 @@ async fn ticks(node: &Arc<Node>, term: u64) {
 }
 
 /// After each tick: removes the tombstones whose time has come.
-async fn purges(node: &Arc<Node>, term: u64, jump: bool) {
+async fn purges(node: &Arc<Node>, term: u64, tick: super::clocks::Tick) {
     let state = node.machine.state();
     if state.is_rebuilding() {
         return;
     }
     let wait = Duration::from_millis(node.config.purge_wait_ms);
-    let due = node.duties.purges.lock().ticked(&state, jump, wait, node.duties.now());
+    let due = node.duties.purges.lock().ticked(&state, tick, wait, node.duties.now());
     drop(state);
     for batch in due {
         tracing::info!(topics = batch.len(), "purging deleted topics whose grace period has ended");

@@ -9,6 +9,8 @@ use tidemill_types::{
     meta::{MAX_BATCH, TombstoneRef},
 };
 
+use super::clocks::Tick;
+
 /// What was seen of each tombstone that is past its deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Purges {
@@ -27,7 +29,7 @@ impl Purges {
     pub(crate) fn ticked(
         &mut self,
         state: &State,
-        jump: bool,
+        Tick { wall_ms, jump }: Tick,
         wait: Duration,
         now: Duration,
     ) -> Vec<Vec<TombstoneRef>> {
@@ -36,10 +38,11 @@ impl Purges {
         if jump {
             return Vec::new();
         }
+        // After a wrong jump, the stored time is ahead of the ticks.
+        let passed_ms = wall_ms.min(state.wall_ms());
         let mut due = Vec::new();
         for c in state.topic_controls() {
-            if c.tombstone.as_ref().is_none_or(|t| state.wall_ms() < t.purge_at_ms)
-                || state.is_purge_held(c.topic)
+            if c.tombstone.as_ref().is_none_or(|t| passed_ms < t.purge_at_ms) || state.is_purge_held(c.topic)
             {
                 continue;
             }
@@ -88,6 +91,10 @@ mod tests {
 
         fn tick(&mut self, wall_ms: i64, jump: bool) {
             self.apply(SessionId::NONE, Command::Tick { wall_ms, jump });
+        }
+
+        fn last(&self, jump: bool) -> Tick {
+            Tick { wall_ms: self.state.wall_ms(), jump }
         }
 
         fn delete(&mut self) {
@@ -142,15 +149,15 @@ mod tests {
         c.delete();
         let mut p = Purges::default();
         c.tick(1_000_500, false);
-        assert!(p.ticked(&c.state, false, WAIT, s(0)).is_empty(), "before its time");
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(0)).is_empty(), "before its time");
         c.tick(1_001_000, false);
-        assert!(p.ticked(&c.state, false, WAIT, s(10)).is_empty(), "the first one");
-        assert!(p.ticked(&c.state, false, WAIT, s(609)).is_empty(), "too near");
-        let due = p.ticked(&c.state, false, WAIT, s(610));
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(10)).is_empty(), "the first one");
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(609)).is_empty(), "too near");
+        let due = p.ticked(&c.state, c.last(false), WAIT, s(610));
         assert_eq!(due.iter().map(Vec::len).collect::<Vec<_>>(), [1]);
         c.control(ControlAction::PurgeTopics(due[0].clone()));
         assert_eq!(c.state.topics().count(), 0);
-        assert!(p.ticked(&c.state, false, WAIT, s(2_000)).is_empty());
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(2_000)).is_empty());
     }
 
     #[test]
@@ -159,15 +166,26 @@ mod tests {
         c.delete();
         let mut p = Purges::default();
         c.tick(2_000_000, true);
-        assert!(p.ticked(&c.state, true, WAIT, s(0)).is_empty(), "a jump");
-        assert!(p.ticked(&c.state, false, WAIT, s(600)).is_empty(), "the first after a jump");
+        assert!(p.ticked(&c.state, c.last(true), WAIT, s(0)).is_empty(), "a jump");
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(600)).is_empty(), "the first after a jump");
         p.clear();
-        assert!(p.ticked(&c.state, false, WAIT, s(1_200)).is_empty(), "the first of a term");
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(1_200)).is_empty(), "the first of a term");
         // Undeleted and deleted again: another deadline, another tombstone.
         c.wish();
         c.delete();
         c.tick(3_000_000, false);
-        assert!(p.ticked(&c.state, false, WAIT, s(1_800)).is_empty(), "the first of this tombstone");
-        assert_eq!(p.ticked(&c.state, false, WAIT, s(2_400)).len(), 1);
+        assert!(p.ticked(&c.state, c.last(false), WAIT, s(1_800)).is_empty(), "the first of this tombstone");
+        assert_eq!(p.ticked(&c.state, c.last(false), WAIT, s(2_400)).len(), 1);
+    }
+
+    #[test]
+    fn a_stored_time_that_is_ahead_of_the_clocks_purges_nothing() {
+        let (mut c, mut purges) = (cluster(), Purges::default());
+        c.delete();
+        c.tick(9_000_000, true);
+        let mut due =
+            |wall_ms, now| purges.ticked(&c.state, Tick { wall_ms, jump: false }, WAIT, s(now)).len();
+        assert_eq!([due(1_000_100, 0), due(1_000_900, 700)], [0, 0]);
+        assert_eq!([due(1_001_000, 800), due(1_002_000, 1_400)], [0, 1]);
     }
 }

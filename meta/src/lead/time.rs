@@ -35,6 +35,12 @@ pub(crate) struct ClockOffset {
     pub(crate) ahead_ms: i64,
 }
 
+fn led_term(node: &Node) -> Option<u64> {
+    let metrics = node.raft.server_metrics();
+    let metrics = metrics.borrow_watched();
+    metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
+}
+
 fn own(node: &Node, term: u64) -> Own {
     let voters = node.raft.server_metrics().borrow_watched().membership_config.voter_ids().count();
     Own {
@@ -71,6 +77,11 @@ impl Time {
         Some(agreed_ms)
     }
 
+    /// Whether this member leads, and cannot confirm that the clocks show `wall_ms`.
+    pub(crate) fn disputes(&self, node: &Node, wall_ms: i64) -> bool {
+        led_term(node).is_some_and(|term| self.agreed_ms(node, term).is_none_or(|ms| disagree(ms, wall_ms)))
+    }
+
     /// See [`Clocks::tick`].
     pub(super) fn tick(&self, node: &Node, term: u64, now: Duration) -> Option<Tick> {
         let own = own(node, term);
@@ -79,12 +90,7 @@ impl Time {
 
     /// The clocks of the voters and of the members with a session. It is empty unless this member leads.
     pub(crate) fn offsets(&self, node: &Node) -> Vec<ClockOffset> {
-        let led = {
-            let metrics = node.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
-        };
-        let Some(own) = led.map(|term| own(node, term)) else { return Vec::new() };
+        let Some(own) = led_term(node).map(|term| own(node, term)) else { return Vec::new() };
         let state = node.machine.state();
         let mut clocks = self.clocks.lock();
         let Some(agreed_ms) = clocks.agreed_ms(own) else { return Vec::new() };

@@ -204,6 +204,8 @@ impl Machine {
         s.ring.reset(revision);
         s.tables = TableVersions::at(revision);
         let old = std::mem::replace(&mut s.state, state);
+        // The snapshot's time may have been lowered.
+        s.ticked = None;
         s.applied = applied;
         s.membership = membership;
         drop(s);

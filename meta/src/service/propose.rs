@@ -53,9 +53,19 @@ pub(super) async fn propose(
         }
     }
     let level = node.machine.with(State::feature_level);
-    if level < needed {
-        let refused = Err(Rejection::FeatureLevel { needed, level });
-        let bytes = encode_result(&refused).map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
+    let refusal = match &request.command {
+        _ if level < needed => Some(Rejection::FeatureLevel { needed, level }),
+        // One broker's clock must not decide how far the time goes back.
+        Command::Control(ControlCommand { action: ControlAction::LowerTime { wall_ms }, .. })
+            if node.duties.time.disputes(node, *wall_ms) =>
+        {
+            let why = "the cluster's clocks do not agree on the new time; try again".to_owned();
+            Some(Rejection::Conflict { why })
+        }
+        _ => None,
+    };
+    if let Some(refusal) = refusal {
+        let bytes = encode_result(&Err(refusal)).map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
         return Ok(ProposeResponse { outcome: Some(Outcome::Result(bytes)), revision: 0 });
     }
     match &request.command {

@@ -72,6 +72,8 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         bookie_is_idle,
         quorum_wall_ms: node.machine.quorum_time(),
         agreed_ms: Some(node.duties.time.agreed_ms(node, term).unwrap_or(0)),
+        term,
+        boottime_ms: i64::try_from(node.clock.boottime().as_millis()).unwrap_or(i64::MAX),
         quorum_tick_ms: tick,
         quorum_jumped_ms: jumped,
         table_versions: node.machine.table_versions().0.to_vec(),

@@ -10,6 +10,7 @@ use std::{
 
 use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport};
 use tidemill_runtime::{Clock, SystemClock};
+use tidemill_types::meta::{Command, ControlAction, ControlCommand, Rejection};
 
 use crate::common::{Member, PATIENCE, Three, broker, until};
 
@@ -62,5 +63,21 @@ async fn a_broker_with_a_wrong_clock_uses_the_quorums_time_and_is_named() {
     .await;
     machine.0.store(0, Ordering::Relaxed);
     until("the end of the warning", || async { clock_warnings().await.filter(Vec::is_empty) }).await;
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_does_not_lower_the_time_below_the_clocks() {
+    let three = Three::start().await;
+    let addresses = three.members.iter().map(Member::address).collect();
+    let config = MetaClientConfig { give_up_after: PATIENCE, ..MetaClientConfig::new(addresses) };
+    let client = MetaClient::connect(config, &three.client.sup);
+    let session = client.open_session(broker(1), Arc::new(RenewalReport::default)).await.unwrap();
+    let lower = |by_ms: i64| {
+        let action = ControlAction::LowerTime { wall_ms: SystemClock.realtime_ms() - by_ms };
+        session.propose(Command::Control(ControlCommand { epoch: None, action }))
+    };
+    until("a time that is accepted", || async { lower(0).await.unwrap().ok() }).await;
+    assert!(matches!(lower(DAY_MS).await.unwrap(), Err(Rejection::Conflict { .. })));
     three.stop().await;
 }

@@ -49,7 +49,7 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "brokers": members(MemberRole::Broker),
         "bookies": members(MemberRole::Bookie),
         "quorum": status.quorum.iter().map(voter).collect::<Vec<_>>(),
-        "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck, "oldestMs": r.oldest_ms })),
+        "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck, "oldestMs": r.oldest_ms, "waitingMs": r.waiting_ms })),
         "offload": offload.map(|o| json!({ "url": o.url, "healthy": o.healthy, "error": o.error })),
     }))
 }

@@ -11,6 +11,7 @@ use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC,
     recovery::RECOVERY_LEVEL,
     restore::{GroupOffsets, RESTORE_LEVEL},
+    time_jump::LOWER_TIME_LEVEL,
 };
 
 use super::{
@@ -124,6 +125,8 @@ impl Offload {
                 None => return Err(error.into()),
             },
         };
+        // Before the export, which must be at least as new.
+        let newest = bucket.store.latest_catalog().await?;
         let export = self
             .metadata
             .client()
@@ -138,6 +141,7 @@ impl Offload {
         let digest = unchanged::extend(digest, &offsets);
         // The objects of a purged topic are deleted only after a catalog that is newer than the cleaner's sight of them.
         let has_purged = state.garbage().any(|garbage| state.topic(garbage.key.partition.topic).is_none());
+        let level = state.feature_level();
         drop(state);
         self.ownership.logs().tier.hold_compaction(pending.is_some() && !allow.pending_compaction);
         match pending {
@@ -151,7 +155,6 @@ impl Offload {
             None => {}
         }
         if is_compared && allow.unchanged && !has_purged {
-            let newest = bucket.store.latest_catalog().await?;
             let same = bucket.health.lock().unchanged.confirm_catalog(newest, digest, export.wall_ms);
             if let Some(key) = same {
                 return Ok(key);
@@ -160,7 +163,12 @@ impl Offload {
         if let Some(fence) = bucket.fence.as_ref().filter(|_| is_compared) {
             fence.renew(&bucket.store).await?;
         }
-        let key = CatalogKey { created_ms: export.wall_ms, revision: export.revision };
+        let mut key = CatalogKey::new(export.wall_ms, export.revision);
+        if let Some(newest) = newest
+            && level >= LOWER_TIME_LEVEL
+        {
+            key = key.after(newest);
+        }
         bucket.store.put_catalog(key, Catalog { snapshot: export.bytes.into(), offsets }).await?;
         let mut health = bucket.health.lock();
         health.catalog = health.catalog.max(Some(key));

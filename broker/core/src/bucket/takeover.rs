@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn the_interval_of_an_earlier_version_comes_from_its_catalogs_without_one_outage() {
         let interval = |minutes: &[i64]| {
-            let key = |minute: &i64| CatalogKey { created_ms: minute * 60_000, revision: Revision(1) };
+            let key = |minute: &i64| CatalogKey::new(minute * 60_000, Revision(1));
             interval_of_catalogs(&minutes.iter().map(key).collect::<Vec<_>>())
         };
         assert_eq!(interval(&[]), FORMER_INTERVAL);

@@ -61,6 +61,10 @@ impl Unchanged {
         now_ms: i64,
     ) -> Option<CatalogKey> {
         let key = newest.filter(|key| self.catalog == Some((*key, digest)) && !self.is_stamp_stuck)?;
+        // One from before the time was lowered would never seem overdue.
+        if key.created_ms > now_ms {
+            return None;
+        }
         self.confirmed_catalog = Confirmation { written_ms: key.created_ms, current_ms: now_ms };
         Some(key)
     }
@@ -72,7 +76,7 @@ impl Unchanged {
         digest: Digest,
         now_ms: i64,
     ) -> Option<PointKey> {
-        let key = newest.filter(|key| self.point == Some((*key, digest)))?;
+        let key = newest.filter(|key| self.point == Some((*key, digest)) && key.time_ms <= now_ms)?;
         self.confirmed_point = Confirmation { written_ms: key.time_ms, current_ms: now_ms };
         Some(key)
     }
@@ -86,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_catalog_is_confirmed_only_while_it_is_the_newest_and_has_the_same_content() {
-        let key = |created_ms| CatalogKey { created_ms, revision: Revision(1) };
+        let key = |created_ms| CatalogKey::new(created_ms, Revision(1));
         let mut known = Unchanged { catalog: Some((key(10), [1; 32])), ..Unchanged::default() };
         for (newest, digest) in [(None, [1; 32]), (Some(key(20)), [1; 32]), (Some(key(10)), [2; 32])] {
             assert_eq!(known.confirm_catalog(newest, digest, 50), None);
@@ -94,6 +98,7 @@ mod tests {
         assert_eq!(known.confirmed_catalog.time_of(10), 10);
         assert_eq!(known.confirm_catalog(Some(key(10)), [1; 32], 50), Some(key(10)));
         assert_eq!([10, 20].map(|ms| known.confirmed_catalog.time_of(ms)), [50, 20]);
+        assert_eq!(known.confirm_catalog(Some(key(10)), [1; 32], 9), None);
         known.is_stamp_stuck = true;
         assert_eq!(known.confirm_catalog(Some(key(10)), [1; 32], 60), None);
     }

@@ -66,6 +66,7 @@ impl Diagnostics {
     /// What is normal for a moment, and a failure if it lasts.
     pub(super) fn local_suspects(&self) -> Vec<Finding> {
         let mut suspects = self.mirror_suspects();
+        suspects.extend(self.stored_time_suspect());
         for (what, stopped) in [
             ("consumer groups", self.groups.stopped_coordinators()),
             ("transactions", self.transactions.stopped_coordinators()),

@@ -14,6 +14,7 @@ mod mirrors;
 mod rebuild;
 mod routes;
 mod shared;
+mod stored_time;
 mod tasks;
 mod warnings;
 mod watch;

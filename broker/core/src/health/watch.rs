@@ -94,6 +94,7 @@ impl Diagnostics {
         let mut findings = self.local_findings(ctx);
         let reasons: BTreeSet<_> = findings.iter().map(|finding| finding.reason).collect();
         let metrics = self.node.metrics();
+        self.note_stored_time();
         self.note_holds();
         metrics.problems.set(i64::try_from(findings.len()).unwrap_or(i64::MAX));
         metrics.bucket.note_uploads(reasons.contains(UPLOADS_FAILING));

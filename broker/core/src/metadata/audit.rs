@@ -196,6 +196,9 @@ fn of_control(table: &MetaTable, action: &ControlAction, broker: &BrokerConfig) 
         }
         ControlAction::SetBucket(Some(url)) => vec![Change::cluster("remember bucket").with("bucket", url)],
         ControlAction::SetBucket(None) => vec![Change::cluster("forget bucket")],
+        ControlAction::LowerTime { wall_ms } => {
+            vec![Change::cluster("lower time").with_move("time", Some(table.wall_ms()), Some(*wall_ms))]
+        }
         ControlAction::ChangeMirror { name, change } => return mirrors::of_topics(table, name, change, broker),
         // Their senders log them, because only they know the old values.
         ControlAction::PutUser(_)

@@ -80,6 +80,8 @@ declare_metrics! {
         pub(crate) problems: Gauge => "problems", "Lasting failures on this broker";
         pub(crate) holds: Gauge => "restore_holds", "Topics, queues and groups that are held after a restore";
         pub(crate) hold_age: Gauge => "restore_hold_age" in Seconds, "Age of the oldest hold, or 0";
+        pub(crate) stored_time_ahead: Gauge => "stored_time_ahead" in Seconds,
+            "How far the stored time is ahead of the cluster's clocks, or 0";
         pub(crate) groups: Gauge => "groups", "Consumer groups that this broker coordinates";
         pub(crate) group_members: Gauge => "group_members",
             "Members of the groups that this broker coordinates";

@@ -56,6 +56,7 @@ pub(crate) fn cluster_status(s: ClusterStatus) -> v1::ClusterStatusResponse {
         repair: s.repair.map(|r| v1::RepairStatus {
             ledgers: r.ledgers,
             oldest_ms: r.oldest_ms,
+            waiting_ms: r.waiting_ms,
             bytes: r.bytes,
             in_progress: r.in_progress,
             eta_ms: r.eta_ms,

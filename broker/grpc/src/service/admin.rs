@@ -153,6 +153,14 @@ impl Admin for AdminService {
         .await
     }
 
+    async fn lower_time(&self, request: Request<v1::LowerTimeRequest>) -> Reply<v1::LowerTimeResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let (previous_ms, current_ms) = broker.diagnostics().lower_time(&ctx, r.dry_run).await?;
+            Ok(v1::LowerTimeResponse { previous_ms, current_ms })
+        })
+        .await
+    }
+
     async fn forget_bucket(
         &self,
         request: Request<v1::ForgetBucketRequest>,

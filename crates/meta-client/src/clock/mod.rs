@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::Clock;
 use tidemill_types::time_jump::TimeJump;
 
-use self::timeline::{Measurement, Timeline};
+use self::timeline::{Measurement, Step, Timeline};
 
 /// The machine's clock is used while it is this close to the corrected time. Both are rounded to milliseconds, and a client on the same
 /// machine must not see a stamp from before its request.
@@ -29,14 +29,24 @@ impl CorrectedClock {
     }
 
     /// The quorum has just responded with `agreed_ms` to a request that was sent at the boot time `sent`.
-    pub(crate) fn correct(&self, agreed_ms: i64, sent: Duration) {
+    /// `leader` is the term and the boot time of its leader, if that reports them.
+    pub(crate) fn correct(&self, agreed_ms: i64, leader: Option<(u64, i64)>, sent: Duration) {
         let (received_ms, machine_ms) = (millis(self.machine.boottime()), self.machine.realtime_ms());
-        let measurement = Measurement { agreed_ms, sent_ms: millis(sent), received_ms, machine_ms };
-        if let Some(by_ms) = self.timeline.lock().correct(measurement) {
-            tracing::warn!(
+        let measurement = Measurement { agreed_ms, leader, sent_ms: millis(sent), received_ms, machine_ms };
+        let step = self.timeline.lock().correct(measurement);
+        match step {
+            Some(Step::Jump(by_ms)) => tracing::warn!(
                 by_ms,
                 "most of the cluster's clocks have jumped; expiry of older data waits for time-settle-ms"
-            );
+            ),
+            Some(Step::Unexplained(by_ms)) => tracing::warn!(
+                by_ms,
+                "this machine was paused, or the cluster's time has jumped; expiry of older data waits for time-settle-ms"
+            ),
+            Some(Step::Pause(by_ms)) => {
+                tracing::warn!(by_ms, "this machine was paused; it follows the cluster's time again");
+            }
+            None => {}
         }
     }
 
@@ -76,7 +86,7 @@ mod tests {
         let machine = ManualClock::new(7_000_000);
         let clock = CorrectedClock::new(machine.clone(), Duration::from_mins(10));
         assert_eq!((clock.is_corrected(), clock.realtime_ms()), (false, 7_000_000));
-        clock.correct(1_000_000, machine.boottime());
+        clock.correct(1_000_000, None, machine.boottime());
         assert_eq!((clock.is_corrected(), clock.realtime_ms()), (true, 1_000_000));
         for (by_ms, expected) in [(691_200_000, 1_000_050), (-1_382_400_000, 1_000_100)] {
             machine.jump_wall(by_ms);

@@ -15,12 +15,25 @@ const NOTICE_MS: i64 = 2_000;
 pub(super) struct Measurement {
     /// The quorum's time at some moment between the next two.
     pub(super) agreed_ms: i64,
+    /// The leader's term, and its own boot time at that moment.
+    pub(super) leader: Option<(u64, i64)>,
     /// Boot time.
     pub(super) sent_ms: i64,
     /// Boot time.
     pub(super) received_ms: i64,
     /// The machine's wall clock at `received_ms`.
     pub(super) machine_ms: i64,
+}
+
+/// Why the quorum's time is not what this machine expected, and by how many ms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// It has jumped against the leader's boot time too.
+    Jump(i64),
+    /// It has continued on the leader, so this machine's boot time stood still.
+    Pause(i64),
+    /// The leader has changed or is of an older version. This is treated as a jump.
+    Unexplained(i64),
 }
 
 /// The time before a jump, which is a candidate until the jump is trusted.
@@ -37,15 +50,17 @@ pub(super) struct Timeline {
     /// The quorum's time less the boot time.
     offset_ms: Option<i64>,
     former: Option<Former>,
+    /// The leader's term, and the quorum's time less the leader's boot time.
+    leader: Option<(u64, i64)>,
 }
 
 impl Timeline {
     pub(super) fn new(settle_ms: i64) -> Self {
-        Self { settle_ms, offset_ms: None, former: None }
+        Self { settle_ms, offset_ms: None, former: None, leader: None }
     }
 
-    /// Returns the size of the jump, if the quorum's time has jumped to a new value.
-    pub(super) fn correct(&mut self, m: Measurement) -> Option<i64> {
+    /// Returns the step, if the quorum's time has a new value.
+    pub(super) fn correct(&mut self, m: Measurement) -> Option<Step> {
         let measured = m.agreed_ms.saturating_sub(m.received_ms);
         let round_trip = m.received_ms.saturating_sub(m.sent_ms);
         let possible = measured.saturating_sub(SLACK_MS)..=measured.saturating_add(round_trip + SLACK_MS);
@@ -55,14 +70,33 @@ impl Timeline {
         let mut candidates = machine.into_iter().chain(self.offset_ms);
         let new = candidates.find(|offset| possible.contains(offset)).unwrap_or(measured);
 
+        let leader = m.leader.map(|(term, boot_ms)| (term, m.agreed_ms.saturating_sub(boot_ms)));
+        let has_continued = match (self.leader, leader) {
+            (Some((old_term, old)), Some((term, new))) if old_term == term => Some(agree(old, new)),
+            _ => None,
+        };
+        // A slow response can hide a jump, which the next one must not take for a pause.
+        if round_trip <= MAX_ROUND_TRIP_MS || has_continued != Some(false) {
+            self.leader = leader;
+        }
+
         let old = self.offset_ms.replace(new)?;
         self.former = self.former_at(m.received_ms);
         if agree(new, old) {
             return None;
         }
+        if has_continued == Some(true) {
+            let by_ms = new.saturating_sub(old);
+            if let Some(former) = &mut self.former {
+                former.offset_ms = former.offset_ms.saturating_add(by_ms);
+                former.jumped_ms = former.jumped_ms.saturating_sub(by_ms);
+            }
+            return Some(Step::Pause(by_ms));
+        }
         let offset_ms = self.former.map_or(old, |former| former.offset_ms);
         self.former = (!agree(new, offset_ms)).then_some(Former { offset_ms, jumped_ms: m.received_ms });
-        self.former.map(|_| new.saturating_sub(offset_ms))
+        let step = if has_continued.is_some() { Step::Jump } else { Step::Unexplained };
+        self.former.map(|_| step(new.saturating_sub(offset_ms)))
     }
 
     /// The time at a boot time, and the jump that is not trusted yet. `None` before the first correction.
@@ -77,6 +111,7 @@ impl Timeline {
         let jump = TimeJump {
             boundary_ms: later.saturating_add(former.jumped_ms - NOTICE_MS),
             gap_ms: current.abs_diff(former.offset_ms),
+            is_back: current < former.offset_ms,
         };
         Some((later.saturating_add(boot_ms), Some(jump)))
     }
@@ -100,9 +135,10 @@ mod tests {
     const WEEK: i64 = 7 * 86_400_000;
 
     /// A renewal at `boot_ms`, with the errors of the quorum's time and of the machine's clock.
-    fn renew(timeline: &mut Timeline, boot_ms: i64, quorum: i64, machine: i64) -> Option<i64> {
+    fn renew(timeline: &mut Timeline, boot_ms: i64, quorum: i64, machine: i64) -> Option<Step> {
         timeline.correct(Measurement {
             agreed_ms: TRUE + boot_ms + quorum,
+            leader: Some((1, boot_ms)),
             sent_ms: boot_ms - 4,
             received_ms: boot_ms,
             machine_ms: TRUE + boot_ms + machine,
@@ -133,6 +169,7 @@ mod tests {
         renew(&mut timeline, 1_000, 0, 0);
         let late = Measurement {
             agreed_ms: TRUE + 2_000,
+            leader: Some((1, 2_000)),
             sent_ms: 2_000,
             received_ms: 60_000,
             machine_ms: TRUE + 30_000,
@@ -145,7 +182,7 @@ mod tests {
     fn a_jump_ahead_stamps_at_once_and_expires_after_the_wait() {
         let mut timeline = Timeline::new(SETTLE);
         renew(&mut timeline, 1_000, 0, 0);
-        assert_eq!(renew(&mut timeline, 9_000, WEEK, WEEK), Some(WEEK));
+        assert_eq!(renew(&mut timeline, 9_000, WEEK, WEEK), Some(Step::Jump(WEEK)));
         assert_eq!(renew(&mut timeline, 10_000, WEEK, WEEK), None);
         assert_eq!(errors(&timeline, 9_000 + SETTLE - 1), (WEEK, 0));
         assert_eq!(errors(&timeline, 9_000 + SETTLE), (WEEK, WEEK));
@@ -157,9 +194,41 @@ mod tests {
     fn a_jump_back_stamps_nothing_earlier_until_after_the_wait() {
         let mut timeline = Timeline::new(SETTLE);
         renew(&mut timeline, 1_000, 0, 0);
-        assert_eq!(renew(&mut timeline, 2_000, -WEEK, -WEEK), Some(-WEEK));
+        assert_eq!(renew(&mut timeline, 2_000, -WEEK, -WEEK), Some(Step::Jump(-WEEK)));
         assert_eq!(errors(&timeline, 3_000), (0, -WEEK));
         assert_eq!(errors(&timeline, 2_000 + SETTLE), (-WEEK, -WEEK));
+    }
+
+    #[test]
+    fn a_pause_of_this_machine_is_no_jump_unless_the_leader_has_changed() {
+        for (term, step, earlier) in [(1, Step::Pause(60_000), 60_000), (2, Step::Unexplained(60_000), 0)] {
+            let mut timeline = Timeline::new(SETTLE);
+            renew(&mut timeline, 1_000, 0, 0);
+            let resumed = Measurement {
+                agreed_ms: TRUE + 62_000,
+                leader: Some((term, 62_000)),
+                sent_ms: 1_996,
+                received_ms: 2_000,
+                machine_ms: TRUE + 2_000,
+            };
+            assert_eq!(timeline.correct(resumed), Some(step));
+            assert_eq!(errors(&timeline, 2_000), (60_000, earlier));
+        }
+    }
+
+    #[test]
+    fn a_jump_that_a_slow_response_hid_is_still_a_jump() {
+        let mut timeline = Timeline::new(SETTLE);
+        renew(&mut timeline, 1_000, 0, 0);
+        let slow = Measurement {
+            agreed_ms: TRUE + 12_000,
+            leader: Some((1, 2_000)),
+            sent_ms: 2_000,
+            received_ms: 20_000,
+            machine_ms: TRUE + 30_000,
+        };
+        assert_eq!(timeline.correct(slow), None);
+        assert_eq!(renew(&mut timeline, 21_000, 10_000, 10_000), Some(Step::Jump(10_000)));
     }
 
     #[test]

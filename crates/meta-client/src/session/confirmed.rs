@@ -38,6 +38,10 @@ impl ConfirmedTime {
             self.jumped_ms = Some(jumped_ms);
             self.ticks.clear();
         }
+        // An administrator has lowered the time, so what was confirmed has not passed after all.
+        if self.confirmed_ms > Some(wall_ms) {
+            self.confirmed_ms = None;
+        }
         // Time that does not pass confirms nothing: it stands still while the clocks are behind it.
         let half = i64::try_from(self.settle.as_millis() / 2).unwrap_or(i64::MAX);
         while let Some((wall, at)) = self.ticks.front().copied() {
@@ -103,6 +107,17 @@ mod tests {
             c.heard(1_500_000 + year, 1_500_000 + year, at(s));
         }
         assert_eq!(c.time_ms(), Some(before));
+    }
+
+    #[test]
+    fn a_lowered_time_is_confirmed_anew() {
+        let (mut c, year) = (ConfirmedTime::new(SETTLE), 365 * 86_400_000);
+        run(&mut c, 0, 1_200, year, year);
+        assert!(c.time_ms() > Some(year));
+        run(&mut c, 1_210, 1_800, 0, 1_210_000);
+        assert_eq!(c.time_ms(), None);
+        run(&mut c, 1_810, 1_810, 0, 1_210_000);
+        assert_eq!(c.time_ms(), Some(1_210_000));
     }
 
     #[test]

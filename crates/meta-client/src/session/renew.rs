@@ -139,13 +139,19 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
     // An older leader reports only its ticks.
     let agreed_ms = answer.agreed_ms.unwrap_or(answer.quorum_wall_ms);
     if agreed_ms > 0 {
-        client.clock.correct(agreed_ms, sent_boot);
+        let leader = (answer.term > 0).then_some((answer.term, answer.boottime_ms));
+        client.clock.correct(agreed_ms, leader, sent_boot);
     }
     if answer.quorum_wall_ms > 0 {
         let heard_at = clock.boottime();
         let mut known = session.inner.quorum_time.lock();
-        // Never back: an answer that was long on its way is behind what is known already.
-        if known.is_none_or(|k| k.at(heard_at) < answer.quorum_wall_ms) {
+        // A response that was long on its way is behind what is known already. One that is further behind follows `LowerTime`.
+        let explained = heard_at.saturating_sub(sent_boot) + tidemill_runtime::defaults::CLOCK_TOLERANCE;
+        let is_news = |known_ms: i64| {
+            known_ms < answer.quorum_wall_ms
+                || Duration::from_millis(known_ms.abs_diff(answer.quorum_wall_ms)) > explained
+        };
+        if known.is_none_or(|k| is_news(k.at(heard_at))) {
             *known = Some(QuorumTime { wall_ms: answer.quorum_wall_ms, heard_at });
         }
         if answer.quorum_tick_ms > 0 {

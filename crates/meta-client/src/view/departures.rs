@@ -30,7 +30,8 @@ impl Departures {
 
     /// The latest comes first.
     pub(super) fn recent(&self, wall_ms: i64) -> impl Iterator<Item = MemberId> {
-        let recent = self.0.iter().rev().take_while(move |(_, at_ms)| wall_ms - at_ms < EXPECTED_BACK_MS);
+        let recent =
+            self.0.iter().rev().take_while(move |(_, at_ms)| (wall_ms - at_ms).abs() < EXPECTED_BACK_MS);
         recent.map(|(broker, _)| *broker)
     }
 }

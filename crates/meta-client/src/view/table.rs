@@ -264,7 +264,7 @@ impl MetaTable {
                     self.removed_exchanges.extend(self.routing.apply(routing));
                 }
                 Change::Tenants => self.tenants_revision = event.revision,
-                Change::Time(ms) => self.wall_ms = self.wall_ms.max(*ms),
+                Change::Time(ms) => self.wall_ms = *ms,
                 Change::Group(g) => {
                     let records = if g.is_temporary() { &mut self.temporary } else { &mut self.groups };
                     records.insert(g.name.clone(), Arc::new(g.clone()));

@@ -19,7 +19,7 @@ impl State {
         }
     }
 
-    /// Quorum time never decreases: a lower tick moves nothing, though it can still be a jump.
+    /// Only `LowerTime` decreases the quorum time: a lower tick moves nothing, though it can still be a jump.
     pub(crate) fn tick(
         &mut self,
         wall_ms: i64,

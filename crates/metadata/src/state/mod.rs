@@ -197,6 +197,9 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::SetStalled { .. }, .. }) => {
             tidemill_types::disk::STALLED_LEVEL
         }
+        Command::Control(ControlCommand { action: ControlAction::LowerTime { .. }, .. }) => {
+            tidemill_types::time_jump::LOWER_TIME_LEVEL
+        }
         Command::Control(ControlCommand { action: ControlAction::ChangeSchemas(_), .. }) => {
             tidemill_types::schema::SCHEMAS_LEVEL
         }

@@ -70,7 +70,7 @@ names!(name_of_action, ControlAction:
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants
         ChangeSchemas ApplyCheckedTopics;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode
-        SetStalled);
+        SetStalled LowerTime);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants
     RevertCursor Schemas; Topics Users Mirrors UsersAtUpgrade);
@@ -87,7 +87,7 @@ const VARIANTS: [(&str, usize); 11] = [
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 20),
+    ("action", 21),
     ("control-reply", 9),
     ("control-query", 14),
     ("control-answer", 12),
@@ -330,6 +330,7 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
         (None, ControlAction::SetBucket(Some("s3://logs/prod".into()))),
         (None, crate::nodes::action(1, 300, "node-1")),
         (None, crate::stalled::action(1, SessionId(300), true)),
+        (None, ControlAction::LowerTime { wall_ms: 1_800_000_000_000 }),
     ]
 }
 

@@ -16,6 +16,7 @@ mod harness;
 mod hold;
 mod ledgers;
 mod listeners;
+mod lower_time;
 mod members;
 mod mirrors;
 mod nodes;

@@ -25,7 +25,7 @@ async fn golden_bytes() {
     upload(&store, 5, &all).await.unwrap();
     store.put_manifest(PARTITION, Uuid::from_u128(9), "m".into()).await.unwrap();
     let catalog = Catalog { snapshot: "s".into(), offsets: "o".into() };
-    store.put_catalog(CatalogKey { created_ms: 10, revision: Revision(11) }, catalog).await.unwrap();
+    store.put_catalog(CatalogKey::new(10, Revision(11)), catalog).await.unwrap();
 
     let mut footer = [CLUSTER.0.into_bytes(), Uuid::from_u128(8).into_bytes()].concat();
     footer.extend(b"\0\0\0\0\0\0\0\x03\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x06\0\0\x01\0\0\0\0\0");
@@ -159,11 +159,30 @@ async fn uploads_keep_to_the_rate_limit_and_use_large_parts() {
 }
 
 #[tokio::test]
+async fn a_catalog_after_a_lowered_time_is_the_newest() {
+    let store = MemoryStore::named("lowered").store(CLUSTER);
+    let mut newest = CatalogKey::new(900, Revision(5));
+    // The time is lowered, the quorum is restored, and the time catches up.
+    for (created_ms, revision, name) in [
+        (10, 6, "00000000000000000900-00000000000000000006-00000000000000000010"),
+        (20, 2, "00000000000000000901-00000000000000000002-00000000000000000020"),
+        (950, 3, "00000000000000000950-00000000000000000003"),
+    ] {
+        let catalog = || Catalog { snapshot: vec![1].into(), offsets: vec![2].into() };
+        store.put_catalog(newest, catalog()).await.unwrap();
+        newest = CatalogKey::new(created_ms, Revision(revision)).after(newest);
+        store.put_catalog(newest, catalog()).await.unwrap();
+        assert_eq!(newest.to_string(), format!("catalog/{name}.catalog"));
+        assert_eq!(store.latest_catalog().await, Ok(Some(newest)));
+    }
+}
+
+#[tokio::test]
 async fn only_the_newest_catalogs_are_kept() {
     let bucket = MemoryStore::named("catalogs");
     let store = bucket.store(CLUSTER);
     assert_eq!(store.latest_catalog().await, Ok(None));
-    let key = |n: u8| CatalogKey { created_ms: i64::from(n), revision: Revision(100 - u64::from(n)) };
+    let key = |n: u8| CatalogKey::new(i64::from(n), Revision(100 - u64::from(n)));
     let catalog = |n: u8| Catalog { snapshot: vec![n; 3].into(), offsets: vec![n].into() };
     for n in 1..=12 {
         store.put_catalog(key(n), catalog(n)).await.unwrap();

@@ -118,6 +118,10 @@ impl Facts<'_> {
             }
             let at_ms = match self.policy.local_time {
                 LocalTime::AfterUpload(ms) => Some(segment.offloaded_ms.saturating_add(ms)),
+                // A wrong jump of the time has left the append time ahead.
+                LocalTime::AfterAppend(ms) if segment.last_append_ms > self.now_ms.saturating_add(60_000) => {
+                    Some(segment.offloaded_ms.min(segment.last_append_ms).saturating_add(ms))
+                }
                 LocalTime::AfterAppend(ms) => Some(segment.last_append_ms.saturating_add(ms)),
                 LocalTime::Unlimited => None,
             };

@@ -33,7 +33,7 @@ pub(crate) struct Broker {
     pub(crate) id: MemberId,
     pub(crate) meta: Arc<Client>,
     pub(crate) ctx: Arc<LogContext>,
-    clock: Arc<ManualClock>,
+    pub(crate) clock: Arc<ManualClock>,
 }
 
 fn id(n: u128) -> MemberId {

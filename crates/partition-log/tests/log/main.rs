@@ -5,6 +5,7 @@
 mod barrier;
 mod bookies;
 mod catch_up;
+mod clock_jump;
 mod cluster;
 mod compaction;
 mod compaction_faults;

@@ -58,7 +58,7 @@ impl PartitionQueue {
                 offset: m.offset,
                 len: 1,
                 priority: m.priority.min(options.max_priority),
-                due_ms: (delay_ms > 0 && due_ms > now.wall_ms_for(time_ms)).then_some(due_ms),
+                due_ms: (delay_ms > 0 && due_ms > now.wall_ms_for_delay(time_ms)).then_some(due_ms),
                 expires_ms: ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
                 group: if self.header.fifo { m.group } else { 0 },
             };

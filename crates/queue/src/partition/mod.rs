@@ -118,6 +118,7 @@ impl PartitionQueue {
     }
 
     fn record(&mut self, change: Change, now: Now) {
+        self.backlog.follow_time(now);
         self.apply(&change, now.mono);
         let change = if self.stores_tally { change } else { change.without_tally() };
         if let (

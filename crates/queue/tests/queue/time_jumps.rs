@@ -10,7 +10,7 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 fn jump(w: &mut World, gap_ms: u64) {
     w.now.wall_ms += gap_ms.cast_signed();
-    w.now.jump = Some(TimeJump { boundary_ms: w.now.wall_ms, gap_ms });
+    w.now.jump = Some(TimeJump { boundary_ms: w.now.wall_ms, gap_ms, is_back: false });
     w.run(PartitionQueue::advance);
 }
 
@@ -94,4 +94,60 @@ fn an_append_time_that_a_wrong_jump_has_left_ahead_counts_as_now() {
     assert_eq!(received(&mut w), [0; 0]);
     w.pass(1);
     assert_eq!(received(&mut w), [0]);
+}
+
+fn step_back(w: &mut World) {
+    w.now.jump = Some(TimeJump { boundary_ms: w.now.wall_ms, gap_ms: MINUTE_MS, is_back: true });
+    w.run(PartitionQueue::advance);
+}
+
+#[test]
+fn a_step_back_lengthens_no_delay_and_shortens_no_time_to_live() {
+    let mut w = World::new(false, &[]);
+    w.send(&[
+        with_delay(8_000),
+        with_delay(2 * MINUTE_MS),
+        Message { ttl_ms: Some(9_000), ..with_delay(HOUR_MS) },
+    ]);
+    w.pass(3_000);
+    step_back(&mut w);
+    w.pass(4_999);
+    assert_eq!(received(&mut w), [0; 0]);
+    w.pass(1);
+    let grants = w.receive(10);
+    assert_eq!(grants.iter().map(|grant| grant.offset).collect::<Vec<_>>(), [0]);
+    w.settle(grants[0], Action::Acknowledge).unwrap();
+    w.pass(2_000);
+    assert!(w.queue().contains(2));
+
+    (w.now.wall_ms, w.now.jump) = (w.now.wall_ms - MINUTE_MS.cast_signed(), None);
+    w.send(&[with_delay(2 * MINUTE_MS)]);
+    w.pass(2 * MINUTE_MS - 10_001);
+    assert_eq!(received(&mut w), [0; 0]);
+    w.pass(1);
+    assert_eq!(received(&mut w), [1]);
+}
+
+#[test]
+fn a_message_that_is_first_read_after_a_step_back_has_served_its_delay() {
+    let mut w = World::new(false, &[]);
+    let append_ms = w.now.wall_ms;
+    w.pass(10_000);
+    step_back(&mut w);
+    w.run(|queue, options, now| queue.index(&[with_delay(8_000)], append_ms, 1, options, now));
+    assert_eq!(received(&mut w), [0]);
+}
+
+#[test]
+fn a_delay_from_during_a_wrong_jump_keeps_its_length() {
+    let mut w = World::new(false, &[]);
+    w.send(&[with_delay(HOUR_MS + 4_000)]);
+    jump(&mut w, HOUR_MS);
+    w.send(&[with_delay(8_000)]);
+    w.now.wall_ms -= HOUR_MS.cast_signed();
+    trust(&mut w);
+    w.pass(7_999);
+    assert_eq!(received(&mut w), [0; 0]);
+    w.pass(1);
+    assert_eq!(received(&mut w), [1]);
 }

@@ -22,7 +22,7 @@ pub enum Change {
     Member(Member),
     /// A member was removed.
     MemberRemoved(MemberId),
-    /// Quorum time advanced to this value, in ms.
+    /// Quorum time changed to this value, in ms.
     Time(i64),
     /// New or changed configuration of a consumer group.
     Group(GroupRecord),

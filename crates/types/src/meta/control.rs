@@ -101,6 +101,11 @@ pub enum ControlAction {
         /// Whether the disk hangs.
         stalled: bool,
     },
+    /// Lowers the quorum's time, and the stamps that are later than the new time. Requires feature level 19.
+    LowerTime {
+        /// The time on which the clocks agree, in ms since the Unix epoch. If the quorum's time is not later, nothing changes.
+        wall_ms: i64,
+    },
 }
 
 /// The policy for a topic that already exists and is unclaimed.

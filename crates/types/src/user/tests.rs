@@ -196,7 +196,7 @@ fn a_previous_token_lasts_until_the_current_one_is_removed() {
 #[test]
 fn a_jump_of_the_time_ends_no_earlier_overlap_and_extends_no_later_one() {
     let previous = rotated().previous().cloned().unwrap();
-    let jump = |boundary_ms| Some(crate::time_jump::TimeJump { boundary_ms, gap_ms: 8_000 });
+    let jump = |boundary_ms| Some(crate::time_jump::TimeJump { boundary_ms, gap_ms: 8_000, is_back: false });
     assert_eq!([1_499, 1_500].map(|now| previous.remaining_ms((now, None))), [Some(1), None]);
     assert_eq!(previous.remaining_ms((9_200, jump(1_100))), Some(300));
     assert_eq!(previous.remaining_ms((1_500, jump(900))), None);

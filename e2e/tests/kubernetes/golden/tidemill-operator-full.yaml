@@ -860,6 +860,15 @@ spec:
         for: 2m
         labels:
           severity: warning
+      - alert: TidemillStoredTimeAhead
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillstoredtimeahead
+          summary: Retention is paused, because the clocks were ahead.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_stored_time_ahead_seconds)
+          > 60
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillReplicasDiffer
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer

@@ -236,7 +236,7 @@ impl Memory {
             let is_move = needs(l, table, copies, |_| true).none()
                 && job(l, table, copies, repair.target) != Some(Job::Fill);
             if !is_move {
-                self.progress.needs(l.id, bytes, state.wall_ms());
+                self.progress.needs(l.id, bytes, state.wall_ms(), now);
                 self.progress.repairing();
             }
             // A read-only bookie asks for this when its scrub finds damage, and may have no room for the entries.
@@ -282,7 +282,7 @@ impl Memory {
             return true;
         }
         if !n.none() || under_replicated {
-            self.progress.needs(l.id, bytes, state.wall_ms());
+            self.progress.needs(l.id, bytes, state.wall_ms(), now);
             if n.copies == Copies::NoTarget {
                 self.progress.stuck();
             }

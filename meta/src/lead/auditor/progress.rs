@@ -16,18 +16,23 @@ const PER_LEDGER: u64 = 64 << 10;
 /// Kept from pass to pass.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    since: HashMap<LedgerId, i64>,
+    /// When each ledger was first seen, in quorum time and on the monotonic clock.
+    since: HashMap<LedgerId, (i64, Duration)>,
     /// Weight that was left at a time.
     left: VecDeque<(Duration, u64)>,
-    next: HashMap<LedgerId, i64>,
+    next: HashMap<LedgerId, (i64, Duration)>,
     report: RepairStatus,
 }
 
 impl Progress {
     /// A ledger that needs something.
-    pub(super) fn needs(&mut self, ledger: LedgerId, bytes: u64, wall_ms: i64) {
-        let since = self.since.get(&ledger).copied().unwrap_or(wall_ms);
-        self.next.insert(ledger, since);
+    pub(super) fn needs(&mut self, ledger: LedgerId, bytes: u64, wall_ms: i64, now: Duration) {
+        let (since_ms, seen) = self.since.get(&ledger).copied().unwrap_or((wall_ms, now));
+        // The quorum's time may have been lowered.
+        let since = since_ms.min(wall_ms);
+        self.next.insert(ledger, (since, seen));
+        let waiting_ms = u64::try_from(now.saturating_sub(seen).as_millis()).unwrap_or(u64::MAX);
+        self.report.waiting_ms = self.report.waiting_ms.max(Some(waiting_ms));
         self.report.ledgers += 1;
         self.report.bytes += bytes;
         if self.report.oldest_ms == 0 || since < self.report.oldest_ms {
@@ -90,9 +95,19 @@ mod tests {
 
     fn pass(p: &mut Progress, ledgers: u64, now: u64) -> RepairStatus {
         for l in 0..ledgers {
-            p.needs(LedgerId(l), 0, 1_000 + i64::try_from(now).unwrap());
+            p.needs(LedgerId(l), 0, 1_000 + i64::try_from(now).unwrap(), Duration::from_secs(now));
         }
         p.finish(Duration::from_secs(now))
+    }
+
+    #[test]
+    fn a_repair_ages_while_the_quorums_time_stands_still() {
+        let mut p = Progress::default();
+        let ages = [5, 35].map(Duration::from_secs).map(|now| {
+            p.needs(LedgerId(1), 0, 1_000, now);
+            p.finish(now).waiting_ms
+        });
+        assert_eq!(ages, [Some(0), Some(30_000)]);
     }
 
     #[test]

@@ -36,7 +36,7 @@ impl Recovery {
             let why = match self.look_up(cut).await {
                 Ok(Ok((key, partitions, state))) => {
                     cut.point.partitions = partitions;
-                    break (key, state);
+                    break (previous.map_or(key, |previous| key.after(previous)), state);
                 }
                 Ok(Err(rewritten @ NotSaved::Rewritten(_))) => return Err(rewritten.to_string()),
                 Ok(Err(uploading)) => uploading.to_string(),

@@ -21,6 +21,8 @@ pub(super) struct Visits {
     last_tick: Duration,
     /// The difference between the two clocks with which the deadlines were computed.
     wall_offset_ms: i64,
+    /// Whether a jump of the time was not trusted yet. A queue has to see it, to keep its delays when the jump ends.
+    had_jump: bool,
     memory: BTreeMap<GroupName, u64>,
     total_memory: u64,
 }
@@ -31,8 +33,8 @@ impl Visits {
         self.last_tick = now.mono;
         // Delays and times to live end by the wall clock.
         let offset_ms = now.wall_ms.saturating_sub_unsigned(millis(now.mono));
-        if offset_ms.abs_diff(self.wall_offset_ms) > JUMP_MS {
-            self.wall_offset_ms = offset_ms;
+        if offset_ms.abs_diff(self.wall_offset_ms) > JUMP_MS || self.had_jump != now.jump.is_some() {
+            (self.wall_offset_ms, self.had_jump) = (offset_ms, now.jump.is_some());
             store.wake_all();
         }
         while let Some(name) = self.deadlines.pop_due(now.mono) {

@@ -10,6 +10,7 @@ mod node;
 mod purge;
 mod restart;
 mod stalled;
+mod time;
 mod tombstone;
 
 use tidemill_types::meta::{Change, ControlAction, ControlCommand, ControlReply, Rejection};
@@ -84,6 +85,7 @@ impl State {
             ControlAction::SetStalled { bookie, session, stalled } => {
                 self.set_stalled(*bookie, *session, *stalled, out)
             }
+            ControlAction::LowerTime { wall_ms } => self.lower_time(*wall_ms, out),
             ControlAction::ChangeSchemas(change) => self.change_schemas(change),
             ControlAction::PutUser(user) => self.put_user(user),
             ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),

@@ -1,6 +1,7 @@
 //! Retention and truncation: decides when to check a partition, and applies [`crate::retention::decide`] (broker rules 2.7).
 
 mod full_disks;
+mod future_stamps;
 pub(super) mod log_start;
 mod reclaim;
 
@@ -9,6 +10,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tidemill_types::{LedgerId, LedgerRecord, Offset, gate::Cause, meta::PartitionView};
 
+use self::future_stamps::{FutureStamps, Look, is_future};
 use super::{
     appender::Appender,
     chain::{Chain, closed_ledgers},
@@ -42,6 +44,8 @@ struct Schedule {
     reclaimed_to: Offset,
     /// The log start at which nothing more could be freed on full disks.
     dropped_to: Offset,
+    /// Boxed, because few partitions ever need it.
+    future_stamps: Option<Box<FutureStamps>>,
 }
 
 /// The chain as of the last run that removed nothing. It tells when another run can find something.
@@ -51,9 +55,9 @@ struct Summary {
     ends: Option<(LedgerId, LedgerId)>,
     /// Bytes of the closed ledgers after the first.
     bytes_after_first: u64,
-    /// Append time of the last record in the first ledger that has not expired, if known. Nothing expires before it
-    /// does.
-    oldest_append_ms: Option<i64>,
+    /// Append time of the last record in the first ledger that has not expired, or 0 if unknown. Nothing expires
+    /// before it does.
+    oldest_append_ms: i64,
 }
 
 pub(super) struct Retention<'a> {
@@ -101,7 +105,10 @@ impl<'a> Retention<'a> {
         let rule = self.rule();
         let changed = kept.ends != Some((first, last));
         let rest = kept.bytes_after_first + open.map_or(0, |open| open.bytes);
-        let oldest_ms = kept.oldest_append_ms.filter(|_| !changed).unwrap_or(0);
+        // The last run may have been during a wrong jump, when this time did not seem to be in the future.
+        let is_stale = kept.oldest_append_ms < i64::MAX
+            && is_future(kept.oldest_append_ms, self.owner.ctx.clock.realtime_ms());
+        let oldest_ms = if changed || is_stale { 0 } else { kept.oldest_append_ms };
         let may_have_expired = rule.bytes.is_some_and(|limit| changed || rest >= limit)
             || rule.expired_at.is_some_and(|at| oldest_ms <= at);
         if !may_have_expired
@@ -181,16 +188,35 @@ impl<'a> Retention<'a> {
                 base,
                 records: l.records.unwrap_or(0),
                 bytes: l.length.unwrap_or(0),
-                last_append_ms: times.get(&l.id).copied(),
+                last_append_ms: None,
             })
             .collect();
         let open = self.appender.open_ledger();
         let open = open.map(|o| OpenPiece { base: o.base, bytes: o.bytes, has_state: o.has_snapshot });
         let (rule, from) = (self.rule(), self.chain.log_start());
+        let end_of = |p: &Piece| Offset(p.base.0.saturating_add_unsigned(p.records));
+        let (closed_end, clock) = (pieces.last().map_or(from, end_of), &self.owner.ctx.clock);
+        let look =
+            Look { log_start: from, closed_end, now_ms: clock.realtime_ms(), boottime: clock.boottime() };
         let to = loop {
             match decide(&pieces, open, rule, from) {
                 Decision::NeedTime(i) => {
-                    pieces[i].last_append_ms = Some(self.last_append_ms(closed[i].0).await?);
+                    let stamp_ms = match times.get(&closed[i].0.id) {
+                        Some(ms) => *ms,
+                        None => self.last_append_ms(closed[i].0).await?,
+                    };
+                    // The next ledger may have been created long before this one was closed.
+                    let later_ms = closed.get(i + 2).map(|(ledger, _)| ledger.created_ms);
+                    pieces[i].last_append_ms = Some(if is_future(stamp_ms, look.now_ms) {
+                        let mut schedule = self.schedule.lock();
+                        schedule.future_stamps.get_or_insert_default().written_ms(
+                            end_of(&pieces[i]),
+                            later_ms,
+                            look,
+                        )
+                    } else {
+                        stamp_ms
+                    });
                 }
                 Decision::TrimTo(to) => break to,
                 Decision::OpenFirst => break self.without_new_ledger(&unfolded.view, &pieces).await?,
@@ -241,7 +267,7 @@ impl Summary {
         Self {
             ends: chain.first().zip(chain.last()).map(|(first, last)| (first.ledger, last.ledger)),
             bytes_after_first: pieces.iter().skip_while(|p| !is_live(p)).skip(1).map(|p| p.bytes).sum(),
-            oldest_append_ms: rule.expired_at.map(|at| {
+            oldest_append_ms: rule.expired_at.map_or(0, |at| {
                 pieces.iter().filter_map(|p| p.last_append_ms).find(|ms| *ms > at).unwrap_or(i64::MAX)
             }),
         }

@@ -305,6 +305,7 @@ fn administration() -> Vec<Rule> {
         rule("v1.Admin/DescribeTraffic", &["describe:cluster"], Succeeds, &()),
         rule("v1.Admin/CollectStatistics", &["manage:cluster"], BrokersOnly, &()),
         rule("v1.Admin/ForgetBucket", &["manage:cluster"], Passes, &()),
+        rule("v1.Admin/LowerTime", &["manage:cluster"], Passes, &()),
         rule("v1.Admin/ListLedgers", &["describe:cluster"], Succeeds, &()),
         rule("v1.Admin/DescribeBookie", &["describe:cluster"], Succeeds, &v1::DescribeBookieRequest { bookie: "bookie-0".into() }),
         rule("v1.Admin/DescribeOffload", &["describe:cluster"], Succeeds, &()),
