@@ -4,6 +4,7 @@ mod commit;
 mod live;
 mod property;
 mod scene;
+mod tables;
 
 use std::{fs, time::Duration};
 

@@ -213,7 +213,7 @@ impl Script {
             group: self.group.clone(),
             member: "b".into(),
             epoch: b.epoch,
-            comes_back: false,
+            ..Default::default()
         };
         // When the first one was heard and not answered, the second one meets nobody.
         let left = self.call(async |mut c| c.leave_group(leave.clone()).await).await?;

@@ -68,6 +68,11 @@ fn old_limits_remove_nothing_and_a_queue_that_is_declared_again_is_the_queue_tha
         cluster.ok(line)?;
     }
     assert_eq!(config(&cluster, "orders")?["restore.settings"], "unknown");
+    cluster.ok("topic alter orders --deletion-protection")?;
+    let list = cluster.ok("admin hold list")?;
+    assert!(list.lines().any(|row| row.starts_with("orders ") && row.contains("restore.settings")), "{list}");
+    cluster.ok("admin hold release orders --yes")?;
+    assert!(!held(&cluster)?.contains(&"orders".to_owned()));
     assert_eq!(cluster.ok("consume orders --until-end")?, "x\n");
     Ok(())
 }

@@ -115,18 +115,13 @@ async fn prepare(scene: &Scene, commits: &[Commit]) -> Result<Vec<String>> {
     Ok(tokens)
 }
 
-/// Waits until retention has emptied every topic that keeps its records for only a second.
-async fn expire(scene: &Scene, commits: &[Commit]) -> Result<()> {
+/// Waits until retention has emptied a topic, if it keeps its records for only a second.
+pub(super) async fn await_expiry(scene: &Scene, name: &str) -> Result<()> {
     let end = Instant::now() + 2 * LIMIT;
-    for name in commits.iter().flat_map(|commit| TOPICS.map(|(thing, _)| commit.name(thing))) {
-        while scene
-            .topic(&name)
-            .await?
-            .is_some_and(|(topic, first)| limits(&topic).0 <= 1_000 && first < RECORDS)
-        {
-            ensure!(Instant::now() < end, "topic {name} keeps records beyond its retention");
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
+    while scene.topic(name).await?.is_some_and(|(topic, first)| limits(&topic).0 <= 1_000 && first < RECORDS)
+    {
+        ensure!(Instant::now() < end, "topic {name} keeps records beyond its retention");
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(())
 }
@@ -151,7 +146,9 @@ async fn round(seeds: &[u64]) -> Result<Vec<BTreeSet<&'static str>>> {
         }
         planned.push((before, live, offline));
     }
-    expire(&scene, &commits).await?;
+    for name in commits.iter().flat_map(|commit| TOPICS.map(|(thing, _)| commit.name(thing))) {
+        await_expiry(&scene, &name).await?;
+    }
     let mut all = Vec::new();
     for ((commit, token), (before, live, offline)) in commits.iter().zip(&tokens).zip(planned) {
         let lost = before.losses(&Snapshot::take(&scene, commit, token).await?);

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use self::clocks::Schedule;
 use crate::{
+    bucket::Bucket,
     clients::Stage,
     faults::{Done, Faults},
     hosts::{CLIENT, Host, PORT, Settings},
@@ -39,7 +40,7 @@ pub fn run(seed: u64, faults: bool, trace: &Trace) -> Result<Outcome> {
     plan.faults.clone_from(&schedule.faults);
     let (machines, mut hosts) = (Machines::default(), BTreeMap::new());
     let mut sim = simulation(&plan, TICK, &machines);
-    let settings = settings(&plan);
+    let settings = Settings { bucket: Some(Bucket::new()), ..settings(&plan) };
     for (name, role) in roles(&plan) {
         let seed = seed.wrapping_mul(31).wrapping_add(hosts.len() as u64 + 1);
         let host = Host::new(&name, role, seed, &settings, &machines, trace);

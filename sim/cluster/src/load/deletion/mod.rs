@@ -1,14 +1,17 @@
 //! The clients of the deletion scenario. They write to topics and queues whose records expire within the run, and to others whose
 //! records must outlive it. They change the settings, list what is left about once a second, and let the oracle decide.
 
+mod protected;
 mod queue;
+mod requests;
 pub(crate) mod restored;
+mod settings;
 mod subject;
 mod topic;
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tidemill_client::Client;
 use tokio::{sync::watch, task::JoinSet, time::sleep};
@@ -86,6 +89,22 @@ impl Totals {
     }
 }
 
+/// Lists each of these to its end.
+async fn list_all(run: &Run, subjects: &[Arc<Subject>]) -> Result<()> {
+    let began = crate::now();
+    for subject in subjects {
+        loop {
+            let listed = subject.list(run).await;
+            if subject.is_listed_since(began) {
+                break;
+            }
+            ensure!(crate::now() < began + PATIENCE, "{} cannot be listed: {listed:?}", subject.name);
+            sleep(LIST_PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
 /// Returns the number of records and messages that were sent. The cluster's time may be off by `tolerance`.
 pub(crate) async fn run(
     plan: Plan,
@@ -130,6 +149,8 @@ pub(crate) async fn run(
         let unlisted = subjects.iter().find(|subject| !subject.is_listed_since(watched));
         if unlisted.is_none() && totals.is_complete() {
             totals.trace(&run.trace);
+            readers.shutdown().await;
+            Box::pin(protected::run(&run, seeds, tolerance)).await?;
             return Ok(subjects.iter().map(|subject| subject.account.lock().records.len()).sum());
         }
         if crate::now() >= watched + PATIENCE {

@@ -14,6 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     LIST_PAUSE, Run, Totals,
+    protected::insist,
+    settings::Object,
     subject::{LONG_MS, Subject},
 };
 use crate::{
@@ -175,6 +177,8 @@ impl Scenario {
         let run = self.connect().await?;
         let [extended, expiring, undeleted, deleted, queue] = self.subjects.clone();
         let before = self.totals()?.removed;
+        self.change_others(&run, Object::Topic(extended.name), Setting::Retention).await?;
+        self.change_others(&run, Object::Queue(queue.name), Setting::Ttl).await?;
         extended.extend(&run).await?;
         expiring.extend(&run).await?;
         let sender = tokio::spawn(queue.clone().write(run.clone(), StdRng::seed_from_u64(self.rng.random())));
@@ -209,6 +213,19 @@ impl Scenario {
         self.create_topic(&run, quorum).await
     }
 
+    /// Changes and resets settings of a held object. None of those requests confirms its `limit`.
+    async fn change_others(&mut self, run: &Run, object: Object, limit: Setting) -> Result<()> {
+        for _ in 0..3 {
+            let (key, value) = object.draw(&mut self.rng, &[limit.key()]);
+            let result = object.set(&run.client, key, &value).await;
+            self.trace.line(format_args!("restore: {object:?} gets {key}={value}: {result:?}"));
+            if result.is_ok() {
+                insist("reset a setting", || object.set(&run.client, key, "")).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// The bookie and the broker know the addresses of all three quorums, and restart while the first one runs again.
     async fn bring_back(&mut self, quorum: &MetaClient) -> Result<()> {
         self.requests.lock().push((Duration::ZERO, Fault::Start(self.plan.metas()[0].clone())));
@@ -227,17 +244,7 @@ impl Scenario {
 
     /// Lists everything to its end, and asks the oracle.
     async fn list(&self, run: &Run) -> Result<()> {
-        let began = crate::now();
-        for subject in &self.subjects {
-            loop {
-                let listed = subject.list(run).await;
-                if subject.is_listed_since(began) {
-                    break;
-                }
-                ensure!(crate::now() < began + PATIENCE, "{} cannot be listed: {listed:?}", subject.name);
-                sleep(LIST_PAUSE).await;
-            }
-        }
+        super::list_all(run, &self.subjects).await?;
         self.totals().map(drop)
     }
 

@@ -82,6 +82,12 @@ impl Subject {
         ]
     }
 
+    /// A topic in which no record is ever due.
+    pub(super) fn keeping_everything(name: &'static str) -> Self {
+        let (account, kind) = (Mutex::new(Account::created_with(&[])), Kind::Topic(Log::new(name, 0)));
+        Self { name, account, kind, settings: Vec::new(), other_values: Vec::new() }
+    }
+
     pub(super) fn has_worker(&self) -> bool {
         matches!(self.kind, Kind::DelayQueue)
     }
