@@ -3,12 +3,13 @@
 pub(crate) mod arrivals;
 mod audit;
 mod brokers;
+pub(crate) mod dead_letter_routes;
 mod footprint;
+pub(crate) mod gate;
 mod internal;
 mod keyless;
 mod last_topic;
 mod listing;
-pub(crate) mod protection;
 mod readers;
 mod replicas;
 mod requests;

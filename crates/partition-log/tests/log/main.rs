@@ -5,6 +5,7 @@
 mod barrier;
 mod bookies;
 mod catch_up;
+mod clock_jump;
 mod cluster;
 mod compaction;
 mod compaction_faults;
@@ -38,3 +39,10 @@ mod tail_memory;
 mod take_over;
 mod tier;
 mod transactions;
+
+use tidemill_types::gate::{Cause, Guard, Permit};
+
+/// The permit for a request to an object that nothing guards.
+fn permit() -> Permit {
+    Guard::default().permit(Cause::Request).unwrap()
+}

@@ -2,6 +2,8 @@
 
 use std::{ops::Range, time::Duration};
 
+use tidemill_types::gate;
+
 use super::PartitionQueue;
 use crate::{
     Message, Now, Options, Reason,
@@ -56,7 +58,7 @@ impl PartitionQueue {
                 offset: m.offset,
                 len: 1,
                 priority: m.priority.min(options.max_priority),
-                due_ms: (delay_ms > 0 && due_ms > now.wall_ms_for(time_ms)).then_some(due_ms),
+                due_ms: (delay_ms > 0 && due_ms > now.wall_ms_for_delay(time_ms)).then_some(due_ms),
                 expires_ms: ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
                 group: if self.header.fifo { m.group } else { 0 },
             };
@@ -95,14 +97,14 @@ impl PartitionQueue {
 
     /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
     /// as messages. Those of the current move are left to [`Self::purge_moving`].
-    pub fn purge(&mut self, before: u64, now: Now) -> u64 {
+    pub fn purge(&mut self, before: u64, now: Now, _: gate::Permit) -> u64 {
         let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         self.truncate(before, true, now);
         had - self.backlog.live.len() + unread
     }
 
     /// As [`Self::purge`], but it spares the messages that are leased or wait to be moved. Needs feature level 13.
-    pub fn purge_waiting(&mut self, before: u64, now: Now) -> u64 {
+    pub fn purge_waiting(&mut self, before: u64, now: Now, _: gate::Permit) -> u64 {
         let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {
             self.record(Change::Cleared { before }, now);

@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::envelope::cleanup_digest;
-use tidemill_topic_config::{Defaults, deletions};
+use tidemill_topic_config::{Defaults, deleting_settings, deletions};
 use tidemill_types::{
-    ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord, hold::RESTORE_HOLD, meta::Command,
-    rebuild::FORMER_CLEANUP, restore::RestoreCommand,
+    ErrorCode, GroupName, Settings, TopicConfig, TopicId, TopicRecord,
+    gate::{Cause, Guard, Permit},
+    meta::Command,
+    protection::DELETE_ON_ACK,
+    rebuild::FORMER_CLEANUP,
+    restore::RestoreCommand,
 };
 
-use super::Catalog;
+use super::{Catalog, definition::is_queue};
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     error::RequestError,
@@ -27,11 +31,12 @@ impl Catalog {
         !deletions(declared, actual, Defaults::new(self.node.config().retention_ms)).is_empty()
     }
 
-    /// Whether a restore holds the topic, or one of the queues that decide which of its records are needed.
-    pub(in crate::queues) fn is_held_with_readers(&self, id: TopicId) -> bool {
-        let Some(topic) = self.metadata.mirror().table().topic(id).cloned() else { return false };
-        let Some(readers) = self.metadata.readers(topic.name.as_str()) else { return topic.config.is_held() };
-        topic.config.is_held() || readers.queues().any(|(_, options)| options.held)
+    /// Asks the gate whether a topic may free what its queues have settled. Their settings decide that too, so their holds count.
+    pub(in crate::queues) fn permit_freeing(&self, id: TopicId) -> Option<Permit> {
+        let topic = self.metadata.mirror().table().topic(id).cloned()?;
+        let readers = self.metadata.readers(topic.name.as_str()).unwrap_or_default();
+        let is_held = topic.config.is_held() || readers.queues().any(|(_, options)| options.held);
+        Guard::of_settings(is_held).permit(Cause::Acknowledgement).ok()
     }
 
     /// The live topic with this name, unless a manifest manages it.
@@ -49,14 +54,15 @@ impl Catalog {
         topic: &'a TopicRecord,
         mut config: TopicConfig,
         keeps_hold: bool,
+        _: Permit,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            for key in [FORMER_CLEANUP, RESTORE_HOLD] {
-                config.settings.set(key, None);
-            }
-            if keeps_hold {
-                config.settings.copy_hold(&topic.config.settings);
-            }
+            config.settings.set(FORMER_CLEANUP, None);
+            config.settings.set_held_since_ms(if keeps_hold {
+                topic.config.settings.held_since_ms()
+            } else {
+                None
+            });
             let command = Command::AlterTopic {
                 topic: topic.id,
                 version: Some(topic.version),
@@ -104,6 +110,37 @@ impl Catalog {
                 return Ok(false);
             }
             self.release(ctx, name, topic.map(|topic| topic.id), is_held).await.map(|()| true)
+        })
+    }
+
+    /// Ends the hold of the group or queue `name` if a request that has just changed it confirms its settings. The request names
+    /// these keys, and found the settings `old`. A queue's own topic is included, unless it has limits of its own.
+    pub(in crate::queues) fn release_if_confirmed<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        old: &'a Settings,
+        named: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let find = || self.metadata.mirror().table().group(name).cloned();
+            if !find().is_some_and(|group| group.config.is_held()) && self.held_own_topic(name).is_none() {
+                return Ok(false);
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            let Some(group) = find() else { return Ok(false) };
+            if is_queue(&group)
+                && !tidemill_queue::confirms(name.as_str(), old, &group.config.settings, named)
+            {
+                return Ok(false);
+            }
+            let has_limits = self.held_own_topic(name).is_some_and(|topic| {
+                deleting_settings(&topic.config).iter().any(|limit| limit.key != DELETE_ON_ACK)
+            });
+            if has_limits {
+                return self.release(ctx, name, None, true).await.map(|()| true);
+            }
+            self.release_hold(ctx, name).await
         })
     }
 

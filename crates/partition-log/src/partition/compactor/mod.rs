@@ -20,7 +20,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{Cleanup, LedgerId, LedgerRecord, Offset, meta::MAX_BATCH};
+use tidemill_types::{Cleanup, LedgerId, LedgerRecord, Offset, gate, meta::MAX_BATCH};
 
 use self::pass::Job;
 use super::{
@@ -116,9 +116,9 @@ impl<'a> Compactor<'a> {
             .with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup, lag)))
     }
 
-    fn may_compact(&self) -> bool {
+    fn permit(&self) -> Option<gate::Permit> {
         let config = self.appender.config();
-        config.cleanup.policy.compacts() && !config.is_held()
+        if config.cleanup.policy.compacts() { config.permit(gate::Cause::Compaction, None) } else { None }
     }
 
     fn tombstones_due(&self, progress: &Progress) -> bool {
@@ -131,7 +131,7 @@ impl<'a> Compactor<'a> {
 
     /// Returns true if a check is due. The caller must then call [`Self::run`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
-        if !self.may_compact() {
+        if self.permit().is_none() {
             if self.progress.lock().take_if(|progress| !progress.running).is_some() {
                 self.owner.recovered(Activity::Compaction);
             } else if self.progress.lock().is_some() {
@@ -204,9 +204,7 @@ impl<'a> Compactor<'a> {
         // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
         let mut planner = self.swapper().planner(usize::MAX).await?;
         let cleanup = self.appender.config().cleanup;
-        if !self.may_compact() {
-            return Ok(Outcome::NotDue);
-        }
+        let Some(permit) = self.permit() else { return Ok(Outcome::NotDue) };
         let waits_for_snapshot = self.appender.open_ledger().is_some() && !planner.has_newer_snapshot;
         let ends_with_snapshot = replay::ends_with_snapshot(&*ctx.source, &planner.view.ledgers).await?;
         planner.has_newer_snapshot |= ends_with_snapshot;
@@ -265,7 +263,9 @@ impl<'a> Compactor<'a> {
         }
         ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
         let _running = RunningGuard(&ctx.compaction);
-        self.pass(&planner, Job { rewrite, clean, log_start }).await.map(|()| Outcome::Compacted)
+        self.pass(&planner, permit.cover(Job { rewrite, clean, log_start }))
+            .await
+            .map(|()| Outcome::Compacted)
     }
 
     /// Describes the input to the planner. Ledgers after the first dirty one count as dirty without being read.

@@ -1,6 +1,6 @@
 //! Retention removes a ledger when its last record has expired. That may be too late for its first.
 
-use tidemill_types::{EntryId, LedgerRecord, LedgerState, Offset};
+use tidemill_types::{EntryId, LedgerRecord, LedgerState, Offset, gate::Cause};
 
 use super::Eraser;
 use crate::{
@@ -16,7 +16,10 @@ impl Eraser<'_> {
     /// Moves the log start into the first ledger if its expired records have waited long enough. Returns whether it did.
     pub(super) async fn expire(&self, planner: &Planner, now_ms: i64) -> Result<bool, RewriteError> {
         let (log, ctx) = (self.log, &self.log.owner.ctx);
-        let Some(expired_at) = ctx.retention_rule(&log.appender.config()).expired_at else {
+        let topic = log.appender.config();
+        let Some((expired_at, permit)) =
+            ctx.retention_rule(&topic).expired_at.zip(topic.permit(Cause::Retention, None))
+        else {
             return Ok(false);
         };
         let Some(first) = first_live(planner) else {
@@ -36,7 +39,7 @@ impl Eraser<'_> {
             return Ok(false);
         }
         let to = appended_until(&*handle, expired_at, log_start).await?;
-        if log.retention().advance_log_start(to).await? <= log_start {
+        if log.retention().advance_log_start(to, permit).await? <= log_start {
             return Ok(false);
         }
         self.with_progress(|p| {

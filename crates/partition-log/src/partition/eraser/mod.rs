@@ -8,7 +8,9 @@ mod rewrite;
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use tidemill_types::{EntryId, LedgerId, LedgerState, Offset, erasure::ErasureTime, meta::MAX_BATCH};
+use tidemill_types::{
+    EntryId, LedgerId, LedgerState, Offset, erasure::ErasureTime, gate::Permit, meta::MAX_BATCH,
+};
 
 use super::{
     PartitionLog,
@@ -128,12 +130,13 @@ impl PartitionLog {
         self: &Arc<Self>,
         needed: Vec<Range<Offset>>,
         before: Offset,
+        permit: Permit,
     ) -> Result<bool, FetchError> {
         let Some(eraser) = self.eraser() else { return Ok(false) };
         if self.write_mode().is_mirror() || self.appender.config().cleanup.policy.compacts() {
             return Ok(false);
         }
-        let unneeded = Offsets::new(needed).complement(self.log_start()..before);
+        let unneeded = permit.cover(Offsets::new(needed).complement(self.log_start()..before));
         Ok(Box::pin(eraser.check_unneeded(&unneeded)).await?)
     }
 }

@@ -2,6 +2,7 @@
 
 use tidemill_types::{
     Offset,
+    gate::Cause,
     meta::{Command, MAX_BATCH, REWRITE_LEVEL, TierCommand, TierStep},
     tier::TierSegment,
 };
@@ -26,7 +27,10 @@ impl Eraser<'_> {
         let (log, swapper, ctx) = (self.log, self.swapper(), &self.log.owner.ctx);
         let Ok(_permit) = ctx.copies.acquire().await else { return Ok(Offset(0)) };
         let _lock = ctx.chain_locks.lock(log.owner.log_id()).await;
-        if log.appender.config().is_held() || !swapper.may_copy() || !swapper.has_bookies() {
+        let Some(permit) = log.appender.config().permit(Cause::Compaction, None) else {
+            return Ok(Offset(0));
+        };
+        if !swapper.may_copy() || !swapper.has_bookies() {
             return Ok(Offset(0));
         }
         let mut planner = self.planner(manifests).await?;
@@ -49,7 +53,9 @@ impl Eraser<'_> {
         let mut input = planner.replaceable();
         input.retain(|(_, base)| *base < to);
         let Some(rewrite) = planner.front(&input) else { return Ok(Offset(0)) };
-        log.compactor().keep_only(&rewrite, &dead.complement(rewrite.offsets.clone()), false).await?;
+        log.compactor()
+            .keep_only(&rewrite, &permit.cover(dead.complement(rewrite.offsets.clone())), false)
+            .await?;
         tracing::info!(partition = %log.owner.id, ledgers = rewrite.input.len(), "erased deleted records from ledgers");
         Ok(rewrite.offsets.end)
     }

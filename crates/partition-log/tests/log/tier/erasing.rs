@@ -100,7 +100,7 @@ impl World {
     }
 
     async fn truncate(&mut self, before: i64) {
-        self.log.delete_records(Offset(before)).await.unwrap();
+        self.log.delete_records(Offset(before), crate::permit()).await.unwrap();
         self.live.retain(|offset, _| *offset >= before);
     }
 
@@ -118,7 +118,13 @@ impl World {
                 let (log, end) = (self.log.clone(), self.log.high_watermark());
                 let needed = self.live.keys().map(|offset| Offset(*offset)..Offset(offset + 1)).collect();
                 // After a failure, the next report does the work.
-                drop(tokio::time::timeout(Duration::from_secs(90), log.erase_unneeded(needed, end)).await);
+                drop(
+                    tokio::time::timeout(
+                        Duration::from_secs(90),
+                        log.erase_unneeded(needed, end, crate::permit()),
+                    )
+                    .await,
+                );
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
