@@ -32,6 +32,7 @@ const (
 	Admin_DescribeTraffic_FullMethodName     = "/tidemill.v1.Admin/DescribeTraffic"
 	Admin_CollectStatistics_FullMethodName   = "/tidemill.v1.Admin/CollectStatistics"
 	Admin_ForgetBucket_FullMethodName        = "/tidemill.v1.Admin/ForgetBucket"
+	Admin_LowerTime_FullMethodName           = "/tidemill.v1.Admin/LowerTime"
 	Admin_ListLedgers_FullMethodName         = "/tidemill.v1.Admin/ListLedgers"
 	Admin_DescribePartition_FullMethodName   = "/tidemill.v1.Admin/DescribePartition"
 	Admin_DeleteRecords_FullMethodName       = "/tidemill.v1.Admin/DeleteRecords"
@@ -81,6 +82,8 @@ type AdminClient interface {
 	CollectStatistics(ctx context.Context, in *StatisticsPayload, opts ...grpc.CallOption) (*StatisticsPayload, error)
 	// Makes the cluster forget its bucket, so that it is healthy without one. Fails while records are stored there. Idempotent.
 	ForgetBucket(ctx context.Context, in *ForgetBucketRequest, opts ...grpc.CallOption) (*ForgetBucketResponse, error)
+	// Lowers the cluster's stored time to what its clocks show, after they were wrongly ahead. Idempotent.
+	LowerTime(ctx context.Context, in *LowerTimeRequest, opts ...grpc.CallOption) (*LowerTimeResponse, error)
 	// Lists ledgers in order of id, or the ledgers of one partition.
 	ListLedgers(ctx context.Context, in *ListLedgersRequest, opts ...grpc.CallOption) (*ListLedgersResponse, error)
 	// Returns a partition's ledger chain, owner and state.
@@ -248,6 +251,16 @@ func (c *adminClient) ForgetBucket(ctx context.Context, in *ForgetBucketRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetBucketResponse)
 	err := c.cc.Invoke(ctx, Admin_ForgetBucket_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) LowerTime(ctx context.Context, in *LowerTimeRequest, opts ...grpc.CallOption) (*LowerTimeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LowerTimeResponse)
+	err := c.cc.Invoke(ctx, Admin_LowerTime_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -436,6 +449,8 @@ type AdminServer interface {
 	CollectStatistics(context.Context, *StatisticsPayload) (*StatisticsPayload, error)
 	// Makes the cluster forget its bucket, so that it is healthy without one. Fails while records are stored there. Idempotent.
 	ForgetBucket(context.Context, *ForgetBucketRequest) (*ForgetBucketResponse, error)
+	// Lowers the cluster's stored time to what its clocks show, after they were wrongly ahead. Idempotent.
+	LowerTime(context.Context, *LowerTimeRequest) (*LowerTimeResponse, error)
 	// Lists ledgers in order of id, or the ledgers of one partition.
 	ListLedgers(context.Context, *ListLedgersRequest) (*ListLedgersResponse, error)
 	// Returns a partition's ledger chain, owner and state.
@@ -517,6 +532,9 @@ func (UnimplementedAdminServer) CollectStatistics(context.Context, *StatisticsPa
 }
 func (UnimplementedAdminServer) ForgetBucket(context.Context, *ForgetBucketRequest) (*ForgetBucketResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetBucket not implemented")
+}
+func (UnimplementedAdminServer) LowerTime(context.Context, *LowerTimeRequest) (*LowerTimeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LowerTime not implemented")
 }
 func (UnimplementedAdminServer) ListLedgers(context.Context, *ListLedgersRequest) (*ListLedgersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListLedgers not implemented")
@@ -814,6 +832,24 @@ func _Admin_ForgetBucket_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).ForgetBucket(ctx, req.(*ForgetBucketRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_LowerTime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LowerTimeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).LowerTime(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_LowerTime_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).LowerTime(ctx, req.(*LowerTimeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1146,6 +1182,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ForgetBucket",
 			Handler:    _Admin_ForgetBucket_Handler,
+		},
+		{
+			MethodName: "LowerTime",
+			Handler:    _Admin_LowerTime_Handler,
 		},
 		{
 			MethodName: "ListLedgers",
