@@ -2,7 +2,7 @@
 
 use rand::{RngExt, rngs::StdRng};
 use tidemill_client::{Client, ClientError, PolicyChange, v1};
-use tidemill_types::protection::{QUEUE_KEY, TOPIC_KEY};
+use tidemill_types::protection::{DELETE_ON_ACK, QUEUE_KEY, TOPIC_KEY};
 
 use super::settings::{Object, draw_policy, pick};
 
@@ -73,6 +73,10 @@ impl Request {
     pub(super) async fn send(self, client: &Client, rng: &mut StdRng) -> (String, Result<(), ClientError>) {
         let (topic, queue, exchange) = (pick(rng, &TOPICS), pick(rng, &QUEUES), pick(rng, &EXCHANGES));
         let (key, value) = match self {
+            // Without that setting the topic keeps its records, and no longer protects its queue.
+            Self::AlterTopic if topic == "mail" => {
+                Object::Topic(topic).draw(rng, &[TOPIC_KEY, DELETE_ON_ACK])
+            }
             Self::AlterTopic | Self::ApplyTopics => Object::Topic(topic).draw(rng, &[TOPIC_KEY]),
             _ => Object::Queue(queue).draw(rng, &[QUEUE_KEY]),
         };
