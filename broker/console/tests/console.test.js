@@ -300,9 +300,9 @@ test("offsets are reset after a preview, with the keyboard alone", async () => {
 });
 
 test("a reset says what it skips, and can be limited to a rewind", async () => {
-  cli(["topic", "create", "refunds", "--partitions=1"]);
-  cli(["produce", "refunds"], "a\nb\nc\n");
-  cli(["group", "reset", "refunding", "--topic=refunds", "--to=1", "--execute"]);
+  cli(["topic", "create", "chargebacks", "--partitions=1"]);
+  cli(["produce", "chargebacks"], "a\nb\nc\n");
+  cli(["group", "reset", "refunding", "--topic=chargebacks", "--to=1", "--execute"]);
   await page.goto(`${cluster.url}groups/refunding`);
   await click("button", "Reset offsets");
   await page.getByLabel("To offset or time").fill("latest");
