@@ -154,7 +154,7 @@ impl RoutingTable {
                 }
             }
             RoutingChange::DeleteExchange { name, .. } => {
-                events.push(RoutingEvent::ExchangeRemoved(name.clone()))
+                events.push(RoutingEvent::ExchangeRemoved(name.clone()));
             }
             RoutingChange::Bind { binding, replaces }
             | RoutingChange::BindQueue { binding, replaces, .. } => {

@@ -744,105 +744,6 @@ func (*ForgetBucketResponse) Descriptor() ([]byte, []int) {
 	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
-type LowerTimeRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Return the two times, and change nothing.
-	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LowerTimeRequest) Reset() {
-	*x = LowerTimeRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LowerTimeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LowerTimeRequest) ProtoMessage() {}
-
-func (x *LowerTimeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LowerTimeRequest.ProtoReflect.Descriptor instead.
-func (*LowerTimeRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *LowerTimeRequest) GetDryRun() bool {
-	if x != nil {
-		return x.DryRun
-	}
-	return false
-}
-
-type LowerTimeResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The stored time before the request, in milliseconds since the Unix epoch.
-	PreviousMs int64 `protobuf:"varint,1,opt,name=previous_ms,json=previousMs,proto3" json:"previous_ms,omitempty"`
-	// The stored time after the request. It equals `previous_ms` if that was not ahead of the clocks.
-	CurrentMs     int64 `protobuf:"varint,2,opt,name=current_ms,json=currentMs,proto3" json:"current_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LowerTimeResponse) Reset() {
-	*x = LowerTimeResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LowerTimeResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LowerTimeResponse) ProtoMessage() {}
-
-func (x *LowerTimeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LowerTimeResponse.ProtoReflect.Descriptor instead.
-func (*LowerTimeResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *LowerTimeResponse) GetPreviousMs() int64 {
-	if x != nil {
-		return x.PreviousMs
-	}
-	return 0
-}
-
-func (x *LowerTimeResponse) GetCurrentMs() int64 {
-	if x != nil {
-		return x.CurrentMs
-	}
-	return 0
-}
-
 // The state of re-replication at the auditor's last run.
 type RepairStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -862,8 +763,7 @@ type RepairStatus struct {
 	Unlinked uint64 `protobuf:"varint,7,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
 	// Number of closed ledgers whose replicas differed at the last comparison. These need manual intervention.
 	Divergent uint64 `protobuf:"varint,8,opt,name=divergent,proto3" json:"divergent,omitempty"`
-	// How long the oldest of the ledgers has waited, in milliseconds. Unlike `oldest_ms`, it does not depend on the clocks being right.
-	// Brokers before 0.6.0 do not set it.
+	// How long the oldest of the ledgers has waited, in milliseconds. It holds even if the clocks are wrong. Since 0.6.0.
 	WaitingMs     *uint64 `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3,oneof" json:"waiting_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -871,7 +771,7 @@ type RepairStatus struct {
 
 func (x *RepairStatus) Reset() {
 	*x = RepairStatus{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +783,7 @@ func (x *RepairStatus) String() string {
 func (*RepairStatus) ProtoMessage() {}
 
 func (x *RepairStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +796,7 @@ func (x *RepairStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairStatus.ProtoReflect.Descriptor instead.
 func (*RepairStatus) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RepairStatus) GetLedgers() uint64 {
@@ -992,7 +892,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +904,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +917,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Member) GetId() string {
@@ -1118,7 +1018,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1030,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1043,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QuorumMember) GetAddress() string {
@@ -1206,7 +1106,7 @@ type ListLedgersRequest struct {
 
 func (x *ListLedgersRequest) Reset() {
 	*x = ListLedgersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1118,7 @@ func (x *ListLedgersRequest) String() string {
 func (*ListLedgersRequest) ProtoMessage() {}
 
 func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1131,7 @@ func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersRequest.ProtoReflect.Descriptor instead.
 func (*ListLedgersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListLedgersRequest) GetTopic() string {
@@ -1279,7 +1179,7 @@ type ListLedgersResponse struct {
 
 func (x *ListLedgersResponse) Reset() {
 	*x = ListLedgersResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1191,7 @@ func (x *ListLedgersResponse) String() string {
 func (*ListLedgersResponse) ProtoMessage() {}
 
 func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1204,7 @@ func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersResponse.ProtoReflect.Descriptor instead.
 func (*ListLedgersResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLedgersResponse) GetLedgers() []*Ledger {
@@ -1354,7 +1254,7 @@ type Ledger struct {
 
 func (x *Ledger) Reset() {
 	*x = Ledger{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1266,7 @@ func (x *Ledger) String() string {
 func (*Ledger) ProtoMessage() {}
 
 func (x *Ledger) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1279,7 @@ func (x *Ledger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
 func (*Ledger) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Ledger) GetId() uint64 {
@@ -1512,7 +1412,7 @@ type LedgerCopy struct {
 
 func (x *LedgerCopy) Reset() {
 	*x = LedgerCopy{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1424,7 @@ func (x *LedgerCopy) String() string {
 func (*LedgerCopy) ProtoMessage() {}
 
 func (x *LedgerCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1437,7 @@ func (x *LedgerCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerCopy.ProtoReflect.Descriptor instead.
 func (*LedgerCopy) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LedgerCopy) GetBookie() string {
@@ -1582,7 +1482,7 @@ type Repair struct {
 
 func (x *Repair) Reset() {
 	*x = Repair{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1494,7 @@ func (x *Repair) String() string {
 func (*Repair) ProtoMessage() {}
 
 func (x *Repair) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1507,7 @@ func (x *Repair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repair.ProtoReflect.Descriptor instead.
 func (*Repair) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Repair) GetTarget() string {
@@ -1647,7 +1547,7 @@ type LedgerFragment struct {
 
 func (x *LedgerFragment) Reset() {
 	*x = LedgerFragment{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1559,7 @@ func (x *LedgerFragment) String() string {
 func (*LedgerFragment) ProtoMessage() {}
 
 func (x *LedgerFragment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1572,7 @@ func (x *LedgerFragment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerFragment.ProtoReflect.Descriptor instead.
 func (*LedgerFragment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LedgerFragment) GetFirstEntry() int64 {
@@ -1715,7 +1615,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1627,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1640,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DescribePartitionRequest) GetTopic() string {
@@ -1779,7 +1679,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1691,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1704,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DescribePartitionResponse) GetPartition() *Partition {
@@ -1875,7 +1775,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +1787,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +1800,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Compaction) GetDirtyPermille() uint32 {
@@ -1950,7 +1850,7 @@ type DrainBookieRequest struct {
 
 func (x *DrainBookieRequest) Reset() {
 	*x = DrainBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +1862,7 @@ func (x *DrainBookieRequest) String() string {
 func (*DrainBookieRequest) ProtoMessage() {}
 
 func (x *DrainBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +1875,7 @@ func (x *DrainBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainBookieRequest.ProtoReflect.Descriptor instead.
 func (*DrainBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainBookieRequest) GetBookie() string {
@@ -2002,7 +1902,7 @@ type DrainBookieResponse struct {
 
 func (x *DrainBookieResponse) Reset() {
 	*x = DrainBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +1914,7 @@ func (x *DrainBookieResponse) String() string {
 func (*DrainBookieResponse) ProtoMessage() {}
 
 func (x *DrainBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +1927,7 @@ func (x *DrainBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainBookieResponse.ProtoReflect.Descriptor instead.
 func (*DrainBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainBookieResponse) GetBookie() *BookieNeeds {
@@ -2047,7 +1947,7 @@ type MarkBookieLostRequest struct {
 
 func (x *MarkBookieLostRequest) Reset() {
 	*x = MarkBookieLostRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +1959,7 @@ func (x *MarkBookieLostRequest) String() string {
 func (*MarkBookieLostRequest) ProtoMessage() {}
 
 func (x *MarkBookieLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +1972,7 @@ func (x *MarkBookieLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBookieLostRequest.ProtoReflect.Descriptor instead.
 func (*MarkBookieLostRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MarkBookieLostRequest) GetBookie() string {
@@ -2092,7 +1992,7 @@ type MarkBookieLostResponse struct {
 
 func (x *MarkBookieLostResponse) Reset() {
 	*x = MarkBookieLostResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2004,7 @@ func (x *MarkBookieLostResponse) String() string {
 func (*MarkBookieLostResponse) ProtoMessage() {}
 
 func (x *MarkBookieLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2017,7 @@ func (x *MarkBookieLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBookieLostResponse.ProtoReflect.Descriptor instead.
 func (*MarkBookieLostResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MarkBookieLostResponse) GetBookie() *BookieNeeds {
@@ -2137,7 +2037,7 @@ type RetireBookieRequest struct {
 
 func (x *RetireBookieRequest) Reset() {
 	*x = RetireBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2049,7 @@ func (x *RetireBookieRequest) String() string {
 func (*RetireBookieRequest) ProtoMessage() {}
 
 func (x *RetireBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2062,7 @@ func (x *RetireBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBookieRequest.ProtoReflect.Descriptor instead.
 func (*RetireBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetireBookieRequest) GetBookie() string {
@@ -2185,7 +2085,7 @@ type RetireBookieResponse struct {
 
 func (x *RetireBookieResponse) Reset() {
 	*x = RetireBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2097,7 @@ func (x *RetireBookieResponse) String() string {
 func (*RetireBookieResponse) ProtoMessage() {}
 
 func (x *RetireBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2110,7 @@ func (x *RetireBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBookieResponse.ProtoReflect.Descriptor instead.
 func (*RetireBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetireBookieResponse) GetRetired() bool {
@@ -2237,7 +2137,7 @@ type DescribeBookieRequest struct {
 
 func (x *DescribeBookieRequest) Reset() {
 	*x = DescribeBookieRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2149,7 @@ func (x *DescribeBookieRequest) String() string {
 func (*DescribeBookieRequest) ProtoMessage() {}
 
 func (x *DescribeBookieRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2162,7 @@ func (x *DescribeBookieRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBookieRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBookieRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DescribeBookieRequest) GetBookie() string {
@@ -2282,7 +2182,7 @@ type DescribeBookieResponse struct {
 
 func (x *DescribeBookieResponse) Reset() {
 	*x = DescribeBookieResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2294,7 +2194,7 @@ func (x *DescribeBookieResponse) String() string {
 func (*DescribeBookieResponse) ProtoMessage() {}
 
 func (x *DescribeBookieResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2307,7 +2207,7 @@ func (x *DescribeBookieResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBookieResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBookieResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DescribeBookieResponse) GetBookie() *BookieNeeds {
@@ -2338,7 +2238,7 @@ type BookieNeeds struct {
 
 func (x *BookieNeeds) Reset() {
 	*x = BookieNeeds{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2250,7 @@ func (x *BookieNeeds) String() string {
 func (*BookieNeeds) ProtoMessage() {}
 
 func (x *BookieNeeds) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2263,7 @@ func (x *BookieNeeds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookieNeeds.ProtoReflect.Descriptor instead.
 func (*BookieNeeds) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BookieNeeds) GetMember() *Member {
@@ -2424,7 +2324,7 @@ type BookieNeed struct {
 
 func (x *BookieNeed) Reset() {
 	*x = BookieNeed{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2336,7 @@ func (x *BookieNeed) String() string {
 func (*BookieNeed) ProtoMessage() {}
 
 func (x *BookieNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2349,7 @@ func (x *BookieNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookieNeed.ProtoReflect.Descriptor instead.
 func (*BookieNeed) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BookieNeed) GetLedger() uint64 {
@@ -2494,7 +2394,7 @@ type ForceCloseLedgerRequest struct {
 
 func (x *ForceCloseLedgerRequest) Reset() {
 	*x = ForceCloseLedgerRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2406,7 @@ func (x *ForceCloseLedgerRequest) String() string {
 func (*ForceCloseLedgerRequest) ProtoMessage() {}
 
 func (x *ForceCloseLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2419,7 @@ func (x *ForceCloseLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceCloseLedgerRequest.ProtoReflect.Descriptor instead.
 func (*ForceCloseLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ForceCloseLedgerRequest) GetLedger() uint64 {
@@ -2555,7 +2455,7 @@ type ForceCloseLedgerResponse struct {
 
 func (x *ForceCloseLedgerResponse) Reset() {
 	*x = ForceCloseLedgerResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2467,7 @@ func (x *ForceCloseLedgerResponse) String() string {
 func (*ForceCloseLedgerResponse) ProtoMessage() {}
 
 func (x *ForceCloseLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2480,7 @@ func (x *ForceCloseLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceCloseLedgerResponse.ProtoReflect.Descriptor instead.
 func (*ForceCloseLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ForceCloseLedgerResponse) GetLedger() *Ledger {
@@ -2609,7 +2509,7 @@ type LostRecords struct {
 
 func (x *LostRecords) Reset() {
 	*x = LostRecords{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2521,7 @@ func (x *LostRecords) String() string {
 func (*LostRecords) ProtoMessage() {}
 
 func (x *LostRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2534,7 @@ func (x *LostRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRecords.ProtoReflect.Descriptor instead.
 func (*LostRecords) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LostRecords) GetFrom() int64 {
@@ -2665,7 +2565,7 @@ type DeleteRecordsRequest struct {
 
 func (x *DeleteRecordsRequest) Reset() {
 	*x = DeleteRecordsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2577,7 @@ func (x *DeleteRecordsRequest) String() string {
 func (*DeleteRecordsRequest) ProtoMessage() {}
 
 func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2590,7 @@ func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteRecordsRequest) GetTopic() string {
@@ -2726,7 +2626,7 @@ type DeleteRecordsResponse struct {
 
 func (x *DeleteRecordsResponse) Reset() {
 	*x = DeleteRecordsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2638,7 @@ func (x *DeleteRecordsResponse) String() string {
 func (*DeleteRecordsResponse) ProtoMessage() {}
 
 func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2651,7 @@ func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteRecordsResponse) GetLogStart() int64 {
@@ -2800,7 +2700,7 @@ type OffloadStatus struct {
 
 func (x *OffloadStatus) Reset() {
 	*x = OffloadStatus{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2712,7 @@ func (x *OffloadStatus) String() string {
 func (*OffloadStatus) ProtoMessage() {}
 
 func (x *OffloadStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2725,7 @@ func (x *OffloadStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffloadStatus.ProtoReflect.Descriptor instead.
 func (*OffloadStatus) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *OffloadStatus) GetUrl() string {
@@ -2913,7 +2813,7 @@ type DescribeOffloadRequest struct {
 
 func (x *DescribeOffloadRequest) Reset() {
 	*x = DescribeOffloadRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +2825,7 @@ func (x *DescribeOffloadRequest) String() string {
 func (*DescribeOffloadRequest) ProtoMessage() {}
 
 func (x *DescribeOffloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +2838,7 @@ func (x *DescribeOffloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeOffloadRequest.ProtoReflect.Descriptor instead.
 func (*DescribeOffloadRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 type DescribeOffloadResponse struct {
@@ -2951,7 +2851,7 @@ type DescribeOffloadResponse struct {
 
 func (x *DescribeOffloadResponse) Reset() {
 	*x = DescribeOffloadResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +2863,7 @@ func (x *DescribeOffloadResponse) String() string {
 func (*DescribeOffloadResponse) ProtoMessage() {}
 
 func (x *DescribeOffloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +2876,7 @@ func (x *DescribeOffloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeOffloadResponse.ProtoReflect.Descriptor instead.
 func (*DescribeOffloadResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DescribeOffloadResponse) GetStatus() *OffloadStatus {
@@ -2998,7 +2898,7 @@ type TiersRequest struct {
 
 func (x *TiersRequest) Reset() {
 	*x = TiersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +2910,7 @@ func (x *TiersRequest) String() string {
 func (*TiersRequest) ProtoMessage() {}
 
 func (x *TiersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +2923,7 @@ func (x *TiersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TiersRequest.ProtoReflect.Descriptor instead.
 func (*TiersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TiersRequest) GetTopic() string {
@@ -3067,7 +2967,7 @@ type PartitionTiers struct {
 
 func (x *PartitionTiers) Reset() {
 	*x = PartitionTiers{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +2979,7 @@ func (x *PartitionTiers) String() string {
 func (*PartitionTiers) ProtoMessage() {}
 
 func (x *PartitionTiers) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +2992,7 @@ func (x *PartitionTiers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionTiers.ProtoReflect.Descriptor instead.
 func (*PartitionTiers) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PartitionTiers) GetLogStart() int64 {
@@ -3166,7 +3066,7 @@ type WriteCatalogRequest struct {
 
 func (x *WriteCatalogRequest) Reset() {
 	*x = WriteCatalogRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3078,7 @@ func (x *WriteCatalogRequest) String() string {
 func (*WriteCatalogRequest) ProtoMessage() {}
 
 func (x *WriteCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3091,7 @@ func (x *WriteCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCatalogRequest.ProtoReflect.Descriptor instead.
 func (*WriteCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 type WriteCatalogResponse struct {
@@ -3204,7 +3104,7 @@ type WriteCatalogResponse struct {
 
 func (x *WriteCatalogResponse) Reset() {
 	*x = WriteCatalogResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3116,7 @@ func (x *WriteCatalogResponse) String() string {
 func (*WriteCatalogResponse) ProtoMessage() {}
 
 func (x *WriteCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3129,7 @@ func (x *WriteCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCatalogResponse.ProtoReflect.Descriptor instead.
 func (*WriteCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WriteCatalogResponse) GetCatalogMs() int64 {
@@ -3250,7 +3150,7 @@ type RecoveryStep struct {
 
 func (x *RecoveryStep) Reset() {
 	*x = RecoveryStep{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3162,7 @@ func (x *RecoveryStep) String() string {
 func (*RecoveryStep) ProtoMessage() {}
 
 func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3175,7 @@ func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStep.ProtoReflect.Descriptor instead.
 func (*RecoveryStep) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RecoveryStep) GetPayload() []byte {
@@ -3296,7 +3196,7 @@ type MirrorPayload struct {
 
 func (x *MirrorPayload) Reset() {
 	*x = MirrorPayload{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3308,7 +3208,7 @@ func (x *MirrorPayload) String() string {
 func (*MirrorPayload) ProtoMessage() {}
 
 func (x *MirrorPayload) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3321,7 +3221,7 @@ func (x *MirrorPayload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorPayload.ProtoReflect.Descriptor instead.
 func (*MirrorPayload) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MirrorPayload) GetPayload() []byte {
@@ -3341,7 +3241,7 @@ type ExportOffsetsRequest struct {
 
 func (x *ExportOffsetsRequest) Reset() {
 	*x = ExportOffsetsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3253,7 @@ func (x *ExportOffsetsRequest) String() string {
 func (*ExportOffsetsRequest) ProtoMessage() {}
 
 func (x *ExportOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3266,7 @@ func (x *ExportOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ExportOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ExportOffsetsRequest) GetPartition() uint32 {
@@ -3386,7 +3286,7 @@ type ExportOffsetsResponse struct {
 
 func (x *ExportOffsetsResponse) Reset() {
 	*x = ExportOffsetsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3398,7 +3298,7 @@ func (x *ExportOffsetsResponse) String() string {
 func (*ExportOffsetsResponse) ProtoMessage() {}
 
 func (x *ExportOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3411,7 +3311,7 @@ func (x *ExportOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ExportOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExportOffsetsResponse) GetGroups() []*ExportedGroup {
@@ -3433,7 +3333,7 @@ type ExportedGroup struct {
 
 func (x *ExportedGroup) Reset() {
 	*x = ExportedGroup{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3345,7 @@ func (x *ExportedGroup) String() string {
 func (*ExportedGroup) ProtoMessage() {}
 
 func (x *ExportedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3358,7 @@ func (x *ExportedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedGroup.ProtoReflect.Descriptor instead.
 func (*ExportedGroup) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExportedGroup) GetGroup() string {
@@ -3491,7 +3391,7 @@ type ExportedOffset struct {
 
 func (x *ExportedOffset) Reset() {
 	*x = ExportedOffset{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3403,7 @@ func (x *ExportedOffset) String() string {
 func (*ExportedOffset) ProtoMessage() {}
 
 func (x *ExportedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3416,7 @@ func (x *ExportedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportedOffset.ProtoReflect.Descriptor instead.
 func (*ExportedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExportedOffset) GetTopicId() uint64 {
@@ -3566,7 +3466,7 @@ type ListQuery struct {
 
 func (x *ListQuery) Reset() {
 	*x = ListQuery{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3578,7 +3478,7 @@ func (x *ListQuery) String() string {
 func (*ListQuery) ProtoMessage() {}
 
 func (x *ListQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3591,7 +3491,7 @@ func (x *ListQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQuery.ProtoReflect.Descriptor instead.
 func (*ListQuery) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListQuery) GetSearch() string {
@@ -3644,7 +3544,7 @@ type ListSummary struct {
 
 func (x *ListSummary) Reset() {
 	*x = ListSummary{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +3556,7 @@ func (x *ListSummary) String() string {
 func (*ListSummary) ProtoMessage() {}
 
 func (x *ListSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +3569,7 @@ func (x *ListSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSummary.ProtoReflect.Descriptor instead.
 func (*ListSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListSummary) GetTotal() uint32 {
@@ -3706,7 +3606,7 @@ type MissingBroker struct {
 
 func (x *MissingBroker) Reset() {
 	*x = MissingBroker{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3618,7 @@ func (x *MissingBroker) String() string {
 func (*MissingBroker) ProtoMessage() {}
 
 func (x *MissingBroker) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3631,7 @@ func (x *MissingBroker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingBroker.ProtoReflect.Descriptor instead.
 func (*MissingBroker) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MissingBroker) GetName() string {
@@ -3759,7 +3659,7 @@ type ListTopicStatisticsRequest struct {
 
 func (x *ListTopicStatisticsRequest) Reset() {
 	*x = ListTopicStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3671,7 @@ func (x *ListTopicStatisticsRequest) String() string {
 func (*ListTopicStatisticsRequest) ProtoMessage() {}
 
 func (x *ListTopicStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3684,7 @@ func (x *ListTopicStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListTopicStatisticsRequest) GetQuery() *ListQuery {
@@ -3806,7 +3706,7 @@ type ListTopicStatisticsResponse struct {
 
 func (x *ListTopicStatisticsResponse) Reset() {
 	*x = ListTopicStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3718,7 @@ func (x *ListTopicStatisticsResponse) String() string {
 func (*ListTopicStatisticsResponse) ProtoMessage() {}
 
 func (x *ListTopicStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3731,7 @@ func (x *ListTopicStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListTopicStatisticsResponse) GetTopics() []*TopicStatistics {
@@ -3875,7 +3775,7 @@ type TopicStatistics struct {
 
 func (x *TopicStatistics) Reset() {
 	*x = TopicStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3787,7 @@ func (x *TopicStatistics) String() string {
 func (*TopicStatistics) ProtoMessage() {}
 
 func (x *TopicStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3800,7 @@ func (x *TopicStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicStatistics.ProtoReflect.Descriptor instead.
 func (*TopicStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TopicStatistics) GetName() string {
@@ -3978,7 +3878,7 @@ type ListGroupStatisticsRequest struct {
 
 func (x *ListGroupStatisticsRequest) Reset() {
 	*x = ListGroupStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +3890,7 @@ func (x *ListGroupStatisticsRequest) String() string {
 func (*ListGroupStatisticsRequest) ProtoMessage() {}
 
 func (x *ListGroupStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +3903,7 @@ func (x *ListGroupStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListGroupStatisticsRequest) GetQuery() *ListQuery {
@@ -4032,7 +3932,7 @@ type ListGroupStatisticsResponse struct {
 
 func (x *ListGroupStatisticsResponse) Reset() {
 	*x = ListGroupStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +3944,7 @@ func (x *ListGroupStatisticsResponse) String() string {
 func (*ListGroupStatisticsResponse) ProtoMessage() {}
 
 func (x *ListGroupStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +3957,7 @@ func (x *ListGroupStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListGroupStatisticsResponse) GetGroups() []*GroupStatistics {
@@ -4093,7 +3993,7 @@ type GroupStatistics struct {
 
 func (x *GroupStatistics) Reset() {
 	*x = GroupStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4005,7 @@ func (x *GroupStatistics) String() string {
 func (*GroupStatistics) ProtoMessage() {}
 
 func (x *GroupStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4018,7 @@ func (x *GroupStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatistics.ProtoReflect.Descriptor instead.
 func (*GroupStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GroupStatistics) GetName() string {
@@ -4168,7 +4068,7 @@ type ListQueueStatisticsRequest struct {
 
 func (x *ListQueueStatisticsRequest) Reset() {
 	*x = ListQueueStatisticsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4180,7 +4080,7 @@ func (x *ListQueueStatisticsRequest) String() string {
 func (*ListQueueStatisticsRequest) ProtoMessage() {}
 
 func (x *ListQueueStatisticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4193,7 +4093,7 @@ func (x *ListQueueStatisticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatisticsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueStatisticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListQueueStatisticsRequest) GetQuery() *ListQuery {
@@ -4222,7 +4122,7 @@ type ListQueueStatisticsResponse struct {
 
 func (x *ListQueueStatisticsResponse) Reset() {
 	*x = ListQueueStatisticsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4134,7 @@ func (x *ListQueueStatisticsResponse) String() string {
 func (*ListQueueStatisticsResponse) ProtoMessage() {}
 
 func (x *ListQueueStatisticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4147,7 @@ func (x *ListQueueStatisticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatisticsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueStatisticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListQueueStatisticsResponse) GetQueues() []*QueueStatistics {
@@ -4298,7 +4198,7 @@ type QueueStatistics struct {
 
 func (x *QueueStatistics) Reset() {
 	*x = QueueStatistics{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4210,7 @@ func (x *QueueStatistics) String() string {
 func (*QueueStatistics) ProtoMessage() {}
 
 func (x *QueueStatistics) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4223,7 @@ func (x *QueueStatistics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStatistics.ProtoReflect.Descriptor instead.
 func (*QueueStatistics) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QueueStatistics) GetName() string {
@@ -4423,7 +4323,7 @@ type DeclaredName struct {
 
 func (x *DeclaredName) Reset() {
 	*x = DeclaredName{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +4335,7 @@ func (x *DeclaredName) String() string {
 func (*DeclaredName) ProtoMessage() {}
 
 func (x *DeclaredName) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +4348,7 @@ func (x *DeclaredName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclaredName.ProtoReflect.Descriptor instead.
 func (*DeclaredName) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeclaredName) GetName() string {
@@ -4475,7 +4375,7 @@ type ListConnectionsRequest struct {
 
 func (x *ListConnectionsRequest) Reset() {
 	*x = ListConnectionsRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4387,7 @@ func (x *ListConnectionsRequest) String() string {
 func (*ListConnectionsRequest) ProtoMessage() {}
 
 func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4400,7 @@ func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListConnectionsRequest) GetQuery() *ListQuery {
@@ -4522,7 +4422,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4434,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4447,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListWorkersRequest) GetQuery() *ListQuery {
@@ -4576,7 +4476,7 @@ type ListConnectionsResponse struct {
 
 func (x *ListConnectionsResponse) Reset() {
 	*x = ListConnectionsResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4488,7 @@ func (x *ListConnectionsResponse) String() string {
 func (*ListConnectionsResponse) ProtoMessage() {}
 
 func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4501,7 @@ func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListConnectionsResponse) GetConnections() []*ClientConnection {
@@ -4643,7 +4543,7 @@ type ClientConnection struct {
 
 func (x *ClientConnection) Reset() {
 	*x = ClientConnection{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4555,7 @@ func (x *ClientConnection) String() string {
 func (*ClientConnection) ProtoMessage() {}
 
 func (x *ClientConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4568,7 @@ func (x *ClientConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientConnection.ProtoReflect.Descriptor instead.
 func (*ClientConnection) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ClientConnection) GetBroker() string {
@@ -4737,7 +4637,7 @@ type DescribeTrafficRequest struct {
 
 func (x *DescribeTrafficRequest) Reset() {
 	*x = DescribeTrafficRequest{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4649,7 @@ func (x *DescribeTrafficRequest) String() string {
 func (*DescribeTrafficRequest) ProtoMessage() {}
 
 func (x *DescribeTrafficRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4662,7 @@ func (x *DescribeTrafficRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTrafficRequest.ProtoReflect.Descriptor instead.
 func (*DescribeTrafficRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DescribeTrafficRequest) GetSpanMs() uint64 {
@@ -4788,7 +4688,7 @@ type DescribeTrafficResponse struct {
 
 func (x *DescribeTrafficResponse) Reset() {
 	*x = DescribeTrafficResponse{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4800,7 +4700,7 @@ func (x *DescribeTrafficResponse) String() string {
 func (*DescribeTrafficResponse) ProtoMessage() {}
 
 func (x *DescribeTrafficResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4813,7 +4713,7 @@ func (x *DescribeTrafficResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTrafficResponse.ProtoReflect.Descriptor instead.
 func (*DescribeTrafficResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{73}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DescribeTrafficResponse) GetPoints() []*TrafficPoint {
@@ -4867,7 +4767,7 @@ type TrafficPoint struct {
 
 func (x *TrafficPoint) Reset() {
 	*x = TrafficPoint{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[74]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +4779,7 @@ func (x *TrafficPoint) String() string {
 func (*TrafficPoint) ProtoMessage() {}
 
 func (x *TrafficPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[74]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +4792,7 @@ func (x *TrafficPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficPoint.ProtoReflect.Descriptor instead.
 func (*TrafficPoint) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{74}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TrafficPoint) GetEndMs() int64 {
@@ -4955,7 +4855,7 @@ type StatisticsPayload struct {
 
 func (x *StatisticsPayload) Reset() {
 	*x = StatisticsPayload{}
-	mi := &file_tidemill_v1_admin_proto_msgTypes[75]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +4867,7 @@ func (x *StatisticsPayload) String() string {
 func (*StatisticsPayload) ProtoMessage() {}
 
 func (x *StatisticsPayload) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_admin_proto_msgTypes[75]
+	mi := &file_tidemill_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +4880,7 @@ func (x *StatisticsPayload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatisticsPayload.ProtoReflect.Descriptor instead.
 func (*StatisticsPayload) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{75}
+	return file_tidemill_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StatisticsPayload) GetPayload() []byte {
@@ -5048,14 +4948,7 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x18\n" +
 	"\aoffload\x18\x03 \x01(\bR\aoffload\"\x15\n" +
 	"\x13ForgetBucketRequest\"\x16\n" +
-	"\x14ForgetBucketResponse\"+\n" +
-	"\x10LowerTimeRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"S\n" +
-	"\x11LowerTimeResponse\x12\x1f\n" +
-	"\vprevious_ms\x18\x01 \x01(\x03R\n" +
-	"previousMs\x12\x1d\n" +
-	"\n" +
-	"current_ms\x18\x02 \x01(\x03R\tcurrentMs\"\x96\x02\n" +
+	"\x14ForgetBucketResponse\"\x96\x02\n" +
 	"\fRepairStatus\x12\x18\n" +
 	"\aledgers\x18\x01 \x01(\x04R\aledgers\x12\x1b\n" +
 	"\toldest_ms\x18\x02 \x01(\x03R\boldestMs\x12\x14\n" +
@@ -5434,7 +5327,7 @@ func file_tidemill_v1_admin_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_admin_proto_rawDescData
 }
 
-var file_tidemill_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_tidemill_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_tidemill_v1_admin_proto_goTypes = []any{
 	(*CreateTopicRequest)(nil),          // 0: tidemill.v1.CreateTopicRequest
 	(*CreateTopicResponse)(nil),         // 1: tidemill.v1.CreateTopicResponse
@@ -5449,184 +5342,184 @@ var file_tidemill_v1_admin_proto_goTypes = []any{
 	(*HealthProblem)(nil),               // 10: tidemill.v1.HealthProblem
 	(*ForgetBucketRequest)(nil),         // 11: tidemill.v1.ForgetBucketRequest
 	(*ForgetBucketResponse)(nil),        // 12: tidemill.v1.ForgetBucketResponse
-	(*LowerTimeRequest)(nil),            // 13: tidemill.v1.LowerTimeRequest
-	(*LowerTimeResponse)(nil),           // 14: tidemill.v1.LowerTimeResponse
-	(*RepairStatus)(nil),                // 15: tidemill.v1.RepairStatus
-	(*Member)(nil),                      // 16: tidemill.v1.Member
-	(*QuorumMember)(nil),                // 17: tidemill.v1.QuorumMember
-	(*ListLedgersRequest)(nil),          // 18: tidemill.v1.ListLedgersRequest
-	(*ListLedgersResponse)(nil),         // 19: tidemill.v1.ListLedgersResponse
-	(*Ledger)(nil),                      // 20: tidemill.v1.Ledger
-	(*LedgerCopy)(nil),                  // 21: tidemill.v1.LedgerCopy
-	(*Repair)(nil),                      // 22: tidemill.v1.Repair
-	(*LedgerFragment)(nil),              // 23: tidemill.v1.LedgerFragment
-	(*DescribePartitionRequest)(nil),    // 24: tidemill.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),   // 25: tidemill.v1.DescribePartitionResponse
-	(*Compaction)(nil),                  // 26: tidemill.v1.Compaction
-	(*DrainBookieRequest)(nil),          // 27: tidemill.v1.DrainBookieRequest
-	(*DrainBookieResponse)(nil),         // 28: tidemill.v1.DrainBookieResponse
-	(*MarkBookieLostRequest)(nil),       // 29: tidemill.v1.MarkBookieLostRequest
-	(*MarkBookieLostResponse)(nil),      // 30: tidemill.v1.MarkBookieLostResponse
-	(*RetireBookieRequest)(nil),         // 31: tidemill.v1.RetireBookieRequest
-	(*RetireBookieResponse)(nil),        // 32: tidemill.v1.RetireBookieResponse
-	(*DescribeBookieRequest)(nil),       // 33: tidemill.v1.DescribeBookieRequest
-	(*DescribeBookieResponse)(nil),      // 34: tidemill.v1.DescribeBookieResponse
-	(*BookieNeeds)(nil),                 // 35: tidemill.v1.BookieNeeds
-	(*BookieNeed)(nil),                  // 36: tidemill.v1.BookieNeed
-	(*ForceCloseLedgerRequest)(nil),     // 37: tidemill.v1.ForceCloseLedgerRequest
-	(*ForceCloseLedgerResponse)(nil),    // 38: tidemill.v1.ForceCloseLedgerResponse
-	(*LostRecords)(nil),                 // 39: tidemill.v1.LostRecords
-	(*DeleteRecordsRequest)(nil),        // 40: tidemill.v1.DeleteRecordsRequest
-	(*DeleteRecordsResponse)(nil),       // 41: tidemill.v1.DeleteRecordsResponse
-	(*OffloadStatus)(nil),               // 42: tidemill.v1.OffloadStatus
-	(*DescribeOffloadRequest)(nil),      // 43: tidemill.v1.DescribeOffloadRequest
-	(*DescribeOffloadResponse)(nil),     // 44: tidemill.v1.DescribeOffloadResponse
-	(*TiersRequest)(nil),                // 45: tidemill.v1.TiersRequest
-	(*PartitionTiers)(nil),              // 46: tidemill.v1.PartitionTiers
-	(*WriteCatalogRequest)(nil),         // 47: tidemill.v1.WriteCatalogRequest
-	(*WriteCatalogResponse)(nil),        // 48: tidemill.v1.WriteCatalogResponse
-	(*RecoveryStep)(nil),                // 49: tidemill.v1.RecoveryStep
-	(*MirrorPayload)(nil),               // 50: tidemill.v1.MirrorPayload
-	(*ExportOffsetsRequest)(nil),        // 51: tidemill.v1.ExportOffsetsRequest
-	(*ExportOffsetsResponse)(nil),       // 52: tidemill.v1.ExportOffsetsResponse
-	(*ExportedGroup)(nil),               // 53: tidemill.v1.ExportedGroup
-	(*ExportedOffset)(nil),              // 54: tidemill.v1.ExportedOffset
-	(*ListQuery)(nil),                   // 55: tidemill.v1.ListQuery
-	(*ListSummary)(nil),                 // 56: tidemill.v1.ListSummary
-	(*MissingBroker)(nil),               // 57: tidemill.v1.MissingBroker
-	(*ListTopicStatisticsRequest)(nil),  // 58: tidemill.v1.ListTopicStatisticsRequest
-	(*ListTopicStatisticsResponse)(nil), // 59: tidemill.v1.ListTopicStatisticsResponse
-	(*TopicStatistics)(nil),             // 60: tidemill.v1.TopicStatistics
-	(*ListGroupStatisticsRequest)(nil),  // 61: tidemill.v1.ListGroupStatisticsRequest
-	(*ListGroupStatisticsResponse)(nil), // 62: tidemill.v1.ListGroupStatisticsResponse
-	(*GroupStatistics)(nil),             // 63: tidemill.v1.GroupStatistics
-	(*ListQueueStatisticsRequest)(nil),  // 64: tidemill.v1.ListQueueStatisticsRequest
-	(*ListQueueStatisticsResponse)(nil), // 65: tidemill.v1.ListQueueStatisticsResponse
-	(*QueueStatistics)(nil),             // 66: tidemill.v1.QueueStatistics
-	(*DeclaredName)(nil),                // 67: tidemill.v1.DeclaredName
-	(*ListConnectionsRequest)(nil),      // 68: tidemill.v1.ListConnectionsRequest
-	(*ListWorkersRequest)(nil),          // 69: tidemill.v1.ListWorkersRequest
-	(*ListConnectionsResponse)(nil),     // 70: tidemill.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),            // 71: tidemill.v1.ClientConnection
-	(*DescribeTrafficRequest)(nil),      // 72: tidemill.v1.DescribeTrafficRequest
-	(*DescribeTrafficResponse)(nil),     // 73: tidemill.v1.DescribeTrafficResponse
-	(*TrafficPoint)(nil),                // 74: tidemill.v1.TrafficPoint
-	(*StatisticsPayload)(nil),           // 75: tidemill.v1.StatisticsPayload
-	nil,                                 // 76: tidemill.v1.CreateTopicRequest.ConfigEntry
-	nil,                                 // 77: tidemill.v1.AlterTopicRequest.ConfigEntry
-	(IfExists)(0),                       // 78: tidemill.v1.IfExists
-	(*Topic)(nil),                       // 79: tidemill.v1.Topic
-	(*DrainStatus)(nil),                 // 80: tidemill.v1.DrainStatus
-	(*Partition)(nil),                   // 81: tidemill.v1.Partition
+	(*RepairStatus)(nil),                // 13: tidemill.v1.RepairStatus
+	(*Member)(nil),                      // 14: tidemill.v1.Member
+	(*QuorumMember)(nil),                // 15: tidemill.v1.QuorumMember
+	(*ListLedgersRequest)(nil),          // 16: tidemill.v1.ListLedgersRequest
+	(*ListLedgersResponse)(nil),         // 17: tidemill.v1.ListLedgersResponse
+	(*Ledger)(nil),                      // 18: tidemill.v1.Ledger
+	(*LedgerCopy)(nil),                  // 19: tidemill.v1.LedgerCopy
+	(*Repair)(nil),                      // 20: tidemill.v1.Repair
+	(*LedgerFragment)(nil),              // 21: tidemill.v1.LedgerFragment
+	(*DescribePartitionRequest)(nil),    // 22: tidemill.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),   // 23: tidemill.v1.DescribePartitionResponse
+	(*Compaction)(nil),                  // 24: tidemill.v1.Compaction
+	(*DrainBookieRequest)(nil),          // 25: tidemill.v1.DrainBookieRequest
+	(*DrainBookieResponse)(nil),         // 26: tidemill.v1.DrainBookieResponse
+	(*MarkBookieLostRequest)(nil),       // 27: tidemill.v1.MarkBookieLostRequest
+	(*MarkBookieLostResponse)(nil),      // 28: tidemill.v1.MarkBookieLostResponse
+	(*RetireBookieRequest)(nil),         // 29: tidemill.v1.RetireBookieRequest
+	(*RetireBookieResponse)(nil),        // 30: tidemill.v1.RetireBookieResponse
+	(*DescribeBookieRequest)(nil),       // 31: tidemill.v1.DescribeBookieRequest
+	(*DescribeBookieResponse)(nil),      // 32: tidemill.v1.DescribeBookieResponse
+	(*BookieNeeds)(nil),                 // 33: tidemill.v1.BookieNeeds
+	(*BookieNeed)(nil),                  // 34: tidemill.v1.BookieNeed
+	(*ForceCloseLedgerRequest)(nil),     // 35: tidemill.v1.ForceCloseLedgerRequest
+	(*ForceCloseLedgerResponse)(nil),    // 36: tidemill.v1.ForceCloseLedgerResponse
+	(*LostRecords)(nil),                 // 37: tidemill.v1.LostRecords
+	(*DeleteRecordsRequest)(nil),        // 38: tidemill.v1.DeleteRecordsRequest
+	(*DeleteRecordsResponse)(nil),       // 39: tidemill.v1.DeleteRecordsResponse
+	(*OffloadStatus)(nil),               // 40: tidemill.v1.OffloadStatus
+	(*DescribeOffloadRequest)(nil),      // 41: tidemill.v1.DescribeOffloadRequest
+	(*DescribeOffloadResponse)(nil),     // 42: tidemill.v1.DescribeOffloadResponse
+	(*TiersRequest)(nil),                // 43: tidemill.v1.TiersRequest
+	(*PartitionTiers)(nil),              // 44: tidemill.v1.PartitionTiers
+	(*WriteCatalogRequest)(nil),         // 45: tidemill.v1.WriteCatalogRequest
+	(*WriteCatalogResponse)(nil),        // 46: tidemill.v1.WriteCatalogResponse
+	(*RecoveryStep)(nil),                // 47: tidemill.v1.RecoveryStep
+	(*MirrorPayload)(nil),               // 48: tidemill.v1.MirrorPayload
+	(*ExportOffsetsRequest)(nil),        // 49: tidemill.v1.ExportOffsetsRequest
+	(*ExportOffsetsResponse)(nil),       // 50: tidemill.v1.ExportOffsetsResponse
+	(*ExportedGroup)(nil),               // 51: tidemill.v1.ExportedGroup
+	(*ExportedOffset)(nil),              // 52: tidemill.v1.ExportedOffset
+	(*ListQuery)(nil),                   // 53: tidemill.v1.ListQuery
+	(*ListSummary)(nil),                 // 54: tidemill.v1.ListSummary
+	(*MissingBroker)(nil),               // 55: tidemill.v1.MissingBroker
+	(*ListTopicStatisticsRequest)(nil),  // 56: tidemill.v1.ListTopicStatisticsRequest
+	(*ListTopicStatisticsResponse)(nil), // 57: tidemill.v1.ListTopicStatisticsResponse
+	(*TopicStatistics)(nil),             // 58: tidemill.v1.TopicStatistics
+	(*ListGroupStatisticsRequest)(nil),  // 59: tidemill.v1.ListGroupStatisticsRequest
+	(*ListGroupStatisticsResponse)(nil), // 60: tidemill.v1.ListGroupStatisticsResponse
+	(*GroupStatistics)(nil),             // 61: tidemill.v1.GroupStatistics
+	(*ListQueueStatisticsRequest)(nil),  // 62: tidemill.v1.ListQueueStatisticsRequest
+	(*ListQueueStatisticsResponse)(nil), // 63: tidemill.v1.ListQueueStatisticsResponse
+	(*QueueStatistics)(nil),             // 64: tidemill.v1.QueueStatistics
+	(*DeclaredName)(nil),                // 65: tidemill.v1.DeclaredName
+	(*ListConnectionsRequest)(nil),      // 66: tidemill.v1.ListConnectionsRequest
+	(*ListWorkersRequest)(nil),          // 67: tidemill.v1.ListWorkersRequest
+	(*ListConnectionsResponse)(nil),     // 68: tidemill.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),            // 69: tidemill.v1.ClientConnection
+	(*DescribeTrafficRequest)(nil),      // 70: tidemill.v1.DescribeTrafficRequest
+	(*DescribeTrafficResponse)(nil),     // 71: tidemill.v1.DescribeTrafficResponse
+	(*TrafficPoint)(nil),                // 72: tidemill.v1.TrafficPoint
+	(*StatisticsPayload)(nil),           // 73: tidemill.v1.StatisticsPayload
+	nil,                                 // 74: tidemill.v1.CreateTopicRequest.ConfigEntry
+	nil,                                 // 75: tidemill.v1.AlterTopicRequest.ConfigEntry
+	(IfExists)(0),                       // 76: tidemill.v1.IfExists
+	(*Topic)(nil),                       // 77: tidemill.v1.Topic
+	(*DrainStatus)(nil),                 // 78: tidemill.v1.DrainStatus
+	(*Partition)(nil),                   // 79: tidemill.v1.Partition
+	(*LowerTimeRequest)(nil),            // 80: tidemill.v1.LowerTimeRequest
+	(*LowerTimeResponse)(nil),           // 81: tidemill.v1.LowerTimeResponse
 }
 var file_tidemill_v1_admin_proto_depIdxs = []int32{
-	76, // 0: tidemill.v1.CreateTopicRequest.config:type_name -> tidemill.v1.CreateTopicRequest.ConfigEntry
-	78, // 1: tidemill.v1.CreateTopicRequest.if_exists:type_name -> tidemill.v1.IfExists
-	79, // 2: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
-	77, // 3: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
-	79, // 4: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
-	16, // 5: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
-	17, // 6: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
-	15, // 7: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
-	42, // 8: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
-	80, // 9: tidemill.v1.ClusterStatusResponse.drains:type_name -> tidemill.v1.DrainStatus
+	74, // 0: tidemill.v1.CreateTopicRequest.config:type_name -> tidemill.v1.CreateTopicRequest.ConfigEntry
+	76, // 1: tidemill.v1.CreateTopicRequest.if_exists:type_name -> tidemill.v1.IfExists
+	77, // 2: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
+	75, // 3: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
+	77, // 4: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
+	14, // 5: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
+	15, // 6: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
+	13, // 7: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
+	40, // 8: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
+	78, // 9: tidemill.v1.ClusterStatusResponse.drains:type_name -> tidemill.v1.DrainStatus
 	10, // 10: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
 	10, // 11: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
-	20, // 12: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
-	23, // 13: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
-	22, // 14: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
-	21, // 15: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
-	81, // 16: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
-	20, // 17: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
-	26, // 18: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
-	35, // 19: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	35, // 20: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	35, // 21: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	35, // 22: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	16, // 23: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
-	36, // 24: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
-	80, // 25: tidemill.v1.BookieNeeds.drain:type_name -> tidemill.v1.DrainStatus
-	20, // 26: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
-	39, // 27: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
-	42, // 28: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
-	53, // 29: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
-	54, // 30: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
-	57, // 31: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
-	55, // 32: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	60, // 33: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
-	56, // 34: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	67, // 35: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	55, // 36: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	63, // 37: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
-	56, // 38: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	55, // 39: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	66, // 40: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
-	56, // 41: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	67, // 42: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	55, // 43: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
-	55, // 44: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
-	71, // 45: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
-	56, // 46: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
-	74, // 47: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
-	57, // 48: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
+	18, // 12: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
+	21, // 13: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
+	20, // 14: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
+	19, // 15: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
+	79, // 16: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
+	18, // 17: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
+	24, // 18: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
+	33, // 19: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 20: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 21: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 22: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	14, // 23: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
+	34, // 24: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
+	78, // 25: tidemill.v1.BookieNeeds.drain:type_name -> tidemill.v1.DrainStatus
+	18, // 26: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
+	37, // 27: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
+	40, // 28: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
+	51, // 29: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
+	52, // 30: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
+	55, // 31: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
+	53, // 32: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	58, // 33: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
+	54, // 34: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 35: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 36: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	61, // 37: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
+	54, // 38: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	53, // 39: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	64, // 40: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
+	54, // 41: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 42: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 43: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
+	53, // 44: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
+	69, // 45: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
+	54, // 46: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
+	72, // 47: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
+	55, // 48: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
 	0,  // 49: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
 	2,  // 50: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
 	4,  // 51: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
 	6,  // 52: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
 	8,  // 53: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
-	58, // 54: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
-	61, // 55: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
-	64, // 56: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
-	68, // 57: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
-	69, // 58: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
-	72, // 59: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
-	75, // 60: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
+	56, // 54: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
+	59, // 55: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
+	62, // 56: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
+	66, // 57: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
+	67, // 58: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
+	70, // 59: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
+	73, // 60: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
 	11, // 61: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
-	13, // 62: tidemill.v1.Admin.LowerTime:input_type -> tidemill.v1.LowerTimeRequest
-	18, // 63: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
-	24, // 64: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
-	40, // 65: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
-	27, // 66: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
-	29, // 67: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
-	31, // 68: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
-	33, // 69: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
-	37, // 70: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
-	43, // 71: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
-	45, // 72: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
-	45, // 73: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
-	47, // 74: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
-	51, // 75: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
-	49, // 76: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
-	50, // 77: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
+	80, // 62: tidemill.v1.Admin.LowerTime:input_type -> tidemill.v1.LowerTimeRequest
+	16, // 63: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
+	22, // 64: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
+	38, // 65: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
+	25, // 66: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
+	27, // 67: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
+	29, // 68: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
+	31, // 69: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
+	35, // 70: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
+	41, // 71: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
+	43, // 72: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
+	43, // 73: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
+	45, // 74: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
+	49, // 75: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
+	47, // 76: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
+	48, // 77: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
 	1,  // 78: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
 	3,  // 79: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
 	5,  // 80: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
 	7,  // 81: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
 	9,  // 82: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
-	59, // 83: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
-	62, // 84: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
-	65, // 85: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
-	70, // 86: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
-	70, // 87: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
-	73, // 88: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
-	75, // 89: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
+	57, // 83: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
+	60, // 84: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
+	63, // 85: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
+	68, // 86: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
+	68, // 87: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
+	71, // 88: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
+	73, // 89: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
 	12, // 90: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
-	14, // 91: tidemill.v1.Admin.LowerTime:output_type -> tidemill.v1.LowerTimeResponse
-	19, // 92: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
-	25, // 93: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
-	41, // 94: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
-	28, // 95: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
-	30, // 96: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
-	32, // 97: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
-	34, // 98: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
-	38, // 99: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
-	44, // 100: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
-	46, // 101: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
-	46, // 102: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
-	48, // 103: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
-	52, // 104: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
-	49, // 105: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
-	50, // 106: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
+	81, // 91: tidemill.v1.Admin.LowerTime:output_type -> tidemill.v1.LowerTimeResponse
+	17, // 92: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
+	23, // 93: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
+	39, // 94: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
+	26, // 95: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
+	28, // 96: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
+	30, // 97: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
+	32, // 98: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
+	36, // 99: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
+	42, // 100: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
+	44, // 101: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
+	44, // 102: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
+	46, // 103: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
+	50, // 104: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
+	47, // 105: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
+	48, // 106: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
 	78, // [78:107] is the sub-list for method output_type
 	49, // [49:78] is the sub-list for method input_type
 	49, // [49:49] is the sub-list for extension type_name
@@ -5641,25 +5534,25 @@ func file_tidemill_v1_admin_proto_init() {
 	}
 	file_tidemill_v1_common_proto_init()
 	file_tidemill_v1_metadata_proto_init()
-	file_tidemill_v1_admin_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[16].OneofWrappers = []any{}
 	file_tidemill_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[20].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[25].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[39].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[46].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[60].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[63].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[66].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[71].OneofWrappers = []any{}
-	file_tidemill_v1_admin_proto_msgTypes[74].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[23].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[37].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[44].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[58].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[61].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[64].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[69].OneofWrappers = []any{}
+	file_tidemill_v1_admin_proto_msgTypes[72].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_admin_proto_rawDesc), len(file_tidemill_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   78,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

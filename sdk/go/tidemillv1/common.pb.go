@@ -1104,6 +1104,105 @@ func (x *HandlerFailures) GetLastMs() int64 {
 	return 0
 }
 
+type LowerTimeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Return the two times, and change nothing.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LowerTimeRequest) Reset() {
+	*x = LowerTimeRequest{}
+	mi := &file_tidemill_v1_common_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LowerTimeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LowerTimeRequest) ProtoMessage() {}
+
+func (x *LowerTimeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_common_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LowerTimeRequest.ProtoReflect.Descriptor instead.
+func (*LowerTimeRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *LowerTimeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type LowerTimeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The stored time before the request, in milliseconds since the Unix epoch.
+	PreviousMs int64 `protobuf:"varint,1,opt,name=previous_ms,json=previousMs,proto3" json:"previous_ms,omitempty"`
+	// The stored time after the request. It equals `previous_ms` if that was not ahead of the clocks.
+	CurrentMs     int64 `protobuf:"varint,2,opt,name=current_ms,json=currentMs,proto3" json:"current_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LowerTimeResponse) Reset() {
+	*x = LowerTimeResponse{}
+	mi := &file_tidemill_v1_common_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LowerTimeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LowerTimeResponse) ProtoMessage() {}
+
+func (x *LowerTimeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_common_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LowerTimeResponse.ProtoReflect.Descriptor instead.
+func (*LowerTimeResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LowerTimeResponse) GetPreviousMs() int64 {
+	if x != nil {
+		return x.PreviousMs
+	}
+	return 0
+}
+
+func (x *LowerTimeResponse) GetCurrentMs() int64 {
+	if x != nil {
+		return x.CurrentMs
+	}
+	return 0
+}
+
 var File_tidemill_v1_common_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_common_proto_rawDesc = "" +
@@ -1194,7 +1293,14 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\x02 \x01(\tR\tlastError\x12\x17\n" +
-	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs*|\n" +
+	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs\"+\n" +
+	"\x10LowerTimeRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"S\n" +
+	"\x11LowerTimeResponse\x12\x1f\n" +
+	"\vprevious_ms\x18\x01 \x01(\x03R\n" +
+	"previousMs\x12\x1d\n" +
+	"\n" +
+	"current_ms\x18\x02 \x01(\x03R\tcurrentMs*|\n" +
 	"\vCompression\x12\x14\n" +
 	"\x10COMPRESSION_NONE\x10\x00\x12\x14\n" +
 	"\x10COMPRESSION_GZIP\x10\x01\x12\x16\n" +
@@ -1223,7 +1329,7 @@ func file_tidemill_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_tidemill_v1_common_proto_goTypes = []any{
 	(Compression)(0),            // 0: tidemill.v1.Compression
 	(Isolation)(0),              // 1: tidemill.v1.Isolation
@@ -1239,14 +1345,16 @@ var file_tidemill_v1_common_proto_goTypes = []any{
 	(*AppliedPolicies)(nil),     // 11: tidemill.v1.AppliedPolicies
 	(*DrainStatus)(nil),         // 12: tidemill.v1.DrainStatus
 	(*HandlerFailures)(nil),     // 13: tidemill.v1.HandlerFailures
-	nil,                         // 14: tidemill.v1.AppliedPolicies.DefinitionEntry
-	nil,                         // 15: tidemill.v1.AppliedPolicies.SettingsEntry
+	(*LowerTimeRequest)(nil),    // 14: tidemill.v1.LowerTimeRequest
+	(*LowerTimeResponse)(nil),   // 15: tidemill.v1.LowerTimeResponse
+	nil,                         // 16: tidemill.v1.AppliedPolicies.DefinitionEntry
+	nil,                         // 17: tidemill.v1.AppliedPolicies.SettingsEntry
 }
 var file_tidemill_v1_common_proto_depIdxs = []int32{
 	4,  // 0: tidemill.v1.Record.headers:type_name -> tidemill.v1.Header
 	9,  // 1: tidemill.v1.Transaction.sequences:type_name -> tidemill.v1.TransactionSequence
-	14, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
-	15, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
+	16, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
+	17, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
 	4,  // [4:4] is the sub-list for method output_type
 	4,  // [4:4] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
@@ -1268,7 +1376,7 @@ func file_tidemill_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_common_proto_rawDesc), len(file_tidemill_v1_common_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

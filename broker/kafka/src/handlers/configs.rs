@@ -217,8 +217,7 @@ async fn alter_one(
     let current = topic.config.clone();
     let entries = topic_entries(call, &current);
     let repeated = repeated_keys(&entries, &resource.configs);
-    // A tool that does not know the protection must not lift it by leaving it out.
-    let is_kept = |key: &str| repeated.contains(key) || key == tidemill_types::protection::TOPIC_KEY;
+    let is_kept = |key: &str| repeated.contains(key) || survives_omission(&current, key);
     let reset = entries.iter().filter(|(key, e)| replaces && e.is_set && !e.read_only && !is_kept(key));
     let mut given: Vec<(String, Option<String>)> = reset.map(|(key, _)| (key.clone(), None)).collect();
     let has_effect = |key: &str| !repeated.contains(key) && key != warnings::KEY;
@@ -239,6 +238,12 @@ async fn alter_one(
         warnings::log(call, &resource.name, Some(&current), &after);
     }
     Ok(())
+}
+
+/// Whether a replacement leaves `key` as it is if it omits it. A tool that knows neither deletion protection nor the hold of a restore
+/// must not lift them by leaving something out.
+fn survives_omission(config: &TopicConfig, key: &str) -> bool {
+    key == tidemill_types::protection::TOPIC_KEY || config.settings.hold().is_some()
 }
 
 /// The keys for which `changes` only write back what [`describe`] returns, so that they must stay as they are.
@@ -286,5 +291,20 @@ fn new_value(change: &ConfigChange, old: &str) -> Result<Option<String>, Refusal
                 format!("invalid change of {key}: expected a value to set, or a deletion"),
             ))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replacement_resets_neither_protection_nor_the_limits_of_a_held_topic() {
+        let mut config = TopicConfig::default();
+        assert!(
+            survives_omission(&config, "deletion.protection") && !survives_omission(&config, "retention.ms")
+        );
+        config.settings.set_held_since_ms(Some(1));
+        assert!(survives_omission(&config, "retention.ms"));
     }
 }

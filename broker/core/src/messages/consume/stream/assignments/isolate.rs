@@ -105,7 +105,7 @@ impl Assignments {
         let Some(Slot { set_aside: Some((_, state)), failures, .. }) = slot else { return };
         match result {
             Ok(()) => {
-                (*state, self.isolation, self.changes.room) = (SetAside::Written, Isolation::Starting, true)
+                (*state, self.isolation, self.changes.room) = (SetAside::Written, Isolation::Starting, true);
             }
             Err(failure) => {
                 (*state, self.changes.report) = (SetAside::Due, true);
