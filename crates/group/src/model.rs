@@ -249,6 +249,8 @@ pub struct Group {
     /// For each partition, the crashes at the offset of the latest one.
     pub(crate) crashes: BTreeMap<PartitionId, crate::Crashes>,
     pub(crate) config: Option<Arc<GroupConfig>>,
+    /// The zones that members named before the owners' were known. Kafka's clients name theirs only once.
+    pub(crate) early_zones: BTreeMap<MemberId, String>,
     /// When to look for swaps that bring partitions into their owners' zones.
     pub(crate) repair_at: Option<Duration>,
     /// The current epoch only makes such swaps, so its revocations come in steps.

@@ -213,6 +213,7 @@ pub(crate) fn remove(g: &mut Group, id: &MemberId, dirty: &mut Dirty) -> Option<
     free(g, &m, id);
     g.alive.remove(id);
     g.may_hold.remove(id);
+    g.early_zones.remove(id);
     dirty.group = true;
     dirty.assignment(id);
     Some(m)

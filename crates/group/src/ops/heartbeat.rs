@@ -41,7 +41,9 @@ impl Coordinator {
         let confirms = newest && !m.revoking.is_empty();
         let owned = beat.owned.filter(|_| confirms);
         let subscription = beat.subscription.filter(|s| *s != m.subscription);
-        let zone = beat.zone.filter(|zone| has_zones && m.classic.is_none() && m.zone.as_ref() != Some(zone));
+        let mut zone = beat.zone.or(g.early_zones.remove(&id));
+        g.early_zones.extend(zone.take_if(|_| !has_zones).map(|zone| (id.clone(), zone)));
+        let zone = zone.filter(|zone| m.classic.is_none() && m.zone.as_ref() != Some(zone));
         if let Some(a) = g.alive.get_mut(&id) {
             a.expires = now.mono + session;
         }

@@ -28,7 +28,7 @@ impl Coordinator {
         if let Err(e) = self.check_join(&join) {
             return Outcome::refused(e);
         }
-        join.zone = join.zone.filter(|_| self.owner_zones.is_some());
+        let early_zone = join.zone.take_if(|_| self.owner_zones.is_none());
         if let Some(ResumeKey::Known(key)) = join.resume {
             return self.resume(join, key, now);
         }
@@ -76,7 +76,11 @@ impl Coordinator {
             return Outcome::refused(GroupError::TooMany { what: "members in a group", max });
         }
         let defaults = (self.settings.session, self.settings.rebalance);
-        let effects = self.edit(&name, now, |g, dirty| enter(g, join, before, defaults, dirty));
+        let effects = self.edit(&name, now, |g, dirty| {
+            enter(g, join, before, defaults, dirty);
+            g.early_zones.remove(&id);
+            g.early_zones.extend(early_zone.map(|zone| (id.clone(), zone)));
+        });
         self.answer(effects, &name, &id)
     }
 

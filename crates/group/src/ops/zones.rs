@@ -42,7 +42,7 @@ pub(super) fn check_zone(zone: Option<&str>) -> Result<(), GroupError> {
 }
 
 impl Coordinator {
-    /// The owners have changed. This moves no partition. Until the first call, the zones of members are ignored and not stored,
+    /// The owners have changed. This moves no partition. Until the first call, the zones of members are only kept in memory,
     /// so call it only in a cluster with several zones that has reached [`ZONES_LEVEL`].
     pub fn set_owner_zones(&mut self, owners: Arc<OwnerZones>, now: Now) {
         let old = self.owner_zones.take().unwrap_or_default();

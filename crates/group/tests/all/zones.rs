@@ -246,4 +246,8 @@ fn a_zone_counts_only_once_the_cluster_has_zones() {
     assert_eq!(records.len(), 1, "no new epoch");
     assert!(matches!(&records[0].value, Some(Value::ZonedMember(_, zone)) if zone == "a"));
     assert!(w.c.heartbeat(beat("a".to_owned()), w.now).effects.is_empty());
+
+    let named_only_at_its_join = Heartbeat { zone: None, ..beat_from(&w, "b", String::new()) };
+    let records = w.c.heartbeat(named_only_at_its_join, w.now).effects.records;
+    assert!(matches!(&records[0].value, Some(Value::ZonedMember(_, zone)) if zone == "b"));
 }
