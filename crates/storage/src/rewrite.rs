@@ -1,4 +1,4 @@
-//! Maintenance of sealed segments (R21): carries out what the [`cleaner`] decides, and sorts scattered ones.
+//! Maintenance of sealed segments (R21): carries out what the [`cleaner`] decides.
 //!
 //! Order: copy live entries, sync and seal the new segment, list it and unlist the old ones in one durable step, point the ledgers to it, only
 //! then unlink. States need no copying: the newest sealed log segment has a checkpoint of all of them and is never touched here.
@@ -26,7 +26,7 @@ use tidemill_runtime::io::{Disk, DurableError};
 use tidemill_types::LedgerId;
 
 use self::{
-    cleaner::Step,
+    cleaner::{OrderGoal, Step},
     copy::{Copied, copy},
 };
 use crate::{
@@ -92,11 +92,11 @@ pub(crate) fn maintain(shared: &Shared, throttle: &dyn Fn(u64)) -> Result<bool, 
     let mut worked = false;
     for lane in &shared.lanes {
         reuse::erase_stale(shared, lane, throttle)?;
-        match round(shared, lane, throttle) {
-            Ok(w) => worked |= w,
-            Err(Stop::Kept) => {}
-            Err(Stop::Fatal(p)) => return Err(p),
-        }
+        worked |= usage::wants_packing(shared, lane) && sample::sample_segments(shared, lane);
+        worked |= round(shared, lane, None, &|bytes| {
+            throttle(bytes);
+            true
+        })?;
     }
     Ok(worked)
 }
@@ -111,31 +111,65 @@ fn candidates(lane: &Lane) -> Vec<Arc<Segment>> {
 }
 
 /// Takes the cleaner's next step. Returns whether there may be more to do.
-fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, Stop> {
-    let has_sampled = usage::wants_packing(shared, lane) && sample::sample_segments(shared, lane);
-    let (usages, goals) = usage::survey(shared, lane);
-    let Some(step) = cleaner::next_step(&usages, &goals) else { return Ok(has_sampled) };
-    let core = &shared.cores[usize::from(lane.index)];
-    let segments = |numbers: &[u32]| numbers.iter().filter_map(|n| lane.segment(*n)).collect::<Vec<_>>();
-    let (numbers, done) = match step {
-        Step::Remove(numbers) => {
-            let dead = segments(&numbers);
-            let unlisted = unlist(shared, lane, &dead, |_| {});
-            (numbers, unlisted.map(|()| remove(shared, lane, dead, false)))
+///
+/// `pace` may sleep for a number of bytes. If it returns `false`, work for the `order` is abandoned.
+fn round(
+    shared: &Shared,
+    lane: &Lane,
+    order: Option<OrderGoal>,
+    pace: &dyn Fn(u64) -> bool,
+) -> Result<bool, Poison> {
+    let (mut usages, goals) = usage::survey(shared, lane, order);
+    let done = loop {
+        match cleaner::next_step(&usages, &goals) {
+            None => return Ok(false),
+            Some(Step::Measure(_)) if !pace(0) => return Ok(false),
+            Some(Step::Measure(number)) => {
+                let found = lane.segment(number).map(|segment| sort::measure(shared, &segment, pace));
+                for usage in usages.iter_mut().filter(|usage| usage.number == number) {
+                    usage.order = found.unwrap_or(cleaner::Order::Settled);
+                }
+            }
+            Some(Step::Sort(number)) => break sort::copy_sorted(shared, lane, number, pace),
+            Some(Step::Remove(numbers)) => {
+                break reclaim(shared, lane, &numbers, |dead| {
+                    unlist(shared, lane, &dead, |_| {}).map(|()| remove(shared, lane, dead, false))
+                });
+            }
+            Some(Step::Rewrite(numbers)) => {
+                let purpose = Purpose::Reclaim { after_write: &|bytes| _ = pace(bytes) };
+                break reclaim(shared, lane, &numbers, |sources| replace(shared, lane, sources, purpose));
+            }
+            Some(Step::Release(number)) => {
+                break reclaim(shared, lane, &[number], |_| {
+                    shared.cores[usize::from(lane.index)].lock().release_newest(shared)
+                });
+            }
         }
-        Step::Rewrite(numbers) => {
-            let done = replace(shared, lane, segments(&numbers), Purpose::Reclaim { after_write: throttle });
-            (numbers, done)
-        }
-        Step::Release(number) => (vec![number], core.lock().release_newest(shared)),
     };
+    match done {
+        Ok(()) => Ok(true),
+        Err(Stop::Kept) => Ok(false),
+        Err(Stop::Fatal(poison)) => Err(poison),
+    }
+}
+
+/// Runs a step that frees the space of these segments.
+fn reclaim(
+    shared: &Shared,
+    lane: &Lane,
+    numbers: &[u32],
+    step: impl FnOnce(Vec<Arc<Segment>>) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    let segments = || numbers.iter().filter_map(|n| lane.segment(*n));
+    let done = step(segments().collect());
     if done.is_err() {
-        for segment in segments(&numbers) {
+        for segment in segments() {
             segment.notes.lock().retry_at = shared.config.clock.boottime() + RETRY_AFTER;
         }
     }
-    core.lock().has_cleaned(shared);
-    done.map(|()| true)
+    shared.cores[usize::from(lane.index)].lock().has_cleaned(shared);
+    done
 }
 
 /// Replaces segments by one that has their live entries in ledger order.

@@ -102,7 +102,6 @@ fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
         essential_bytes: AtomicU64::new(0),
         deleted_bytes: AtomicU64::new(0),
         packed_away_bytes: AtomicU64::new(0),
-        needs_no_sort: Mutex::default(),
         is_short_lived: AtomicBool::new(false),
         dir: s.dir,
     };

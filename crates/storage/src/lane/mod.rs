@@ -22,7 +22,7 @@ mod space;
 pub(crate) mod spare_blocks;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::PathBuf,
     sync::{
         Arc,
@@ -70,8 +70,6 @@ pub(crate) struct Lane {
     pub(crate) deleted_bytes: AtomicU64,
     /// Bytes by which packing has lowered the live bytes since the start.
     pub(crate) packed_away_bytes: AtomicU64,
-    /// Sealed log segments that were measured since the start, and would gain too little from sorting.
-    pub(crate) needs_no_sort: Mutex<BTreeSet<u32>>,
     /// Whether its data is usually deleted before it would be sorted.
     pub(crate) is_short_lived: AtomicBool,
 }

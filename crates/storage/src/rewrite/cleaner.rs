@@ -1,8 +1,11 @@
-//! Decides what to do next to free a lane's space: of the segments that miss a goal, it picks those that gain most for their cost. Pure.
+//! Decides which of a lane's segments to rewrite next: of those that miss a goal, it picks those that gain most for their cost. Pure.
 //!
 //! Cleaning always comes to rest. A rewritten segment gains nothing from another rewrite until something in it is deleted, except the
-//! fixed part of a file if it is merged with another one.
+//! fixed part of a file if it is merged with another one. Every copy is sorted and packed, whichever goal it is made for.
 
+use std::time::Duration;
+
+use super::runs::Priority;
 use crate::format::BLOCK;
 
 /// What every segment takes besides its entries: a header, a footer, and the last blocks of its index and its directory.
@@ -27,6 +30,36 @@ pub(super) struct Goals {
     pub(super) room: u64,
     /// No merge exceeds this size, or a full disk could not copy the result. It stops at half, once it gains enough.
     pub(super) segment_bytes: u64,
+    /// `None` while the disk has no capacity left for sorting.
+    pub(super) order: Option<OrderGoal>,
+}
+
+/// Which scattered segments should be sorted. That gains reads and not space, so the other goals come first.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OrderGoal {
+    pub(super) least: Priority,
+    /// Younger segments may be deleted before anybody replays them.
+    pub(super) min_age: Duration,
+    /// The copy of a larger file would take room that writes need.
+    pub(super) largest_file: u64,
+}
+
+/// How a segment's ledgers are arranged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Order {
+    /// It is sorted, or is not to be sorted now.
+    Settled,
+    /// Its index has not been read yet.
+    Unmeasured,
+    /// What sorting gains, and the time since that was measured.
+    Measured(Priority, Duration),
+}
+
+impl OrderGoal {
+    pub(super) fn is_missed(&self, order: Order, file: u64) -> bool {
+        matches!(order, Order::Measured(priority, age) if priority >= self.least && age >= self.min_age)
+            && file <= self.largest_file
+    }
 }
 
 /// Whether a lane has so little space left that it cleans more than `rewrite-live-percent` asks for.
@@ -63,6 +96,7 @@ pub(super) struct Usage {
     pub(super) is_due: bool,
     /// Its metadata is damaged in a way that a copy repairs.
     pub(super) is_damaged: bool,
+    pub(super) order: Order,
 }
 
 /// The next step. The numbers are those of segments.
@@ -74,6 +108,10 @@ pub(super) enum Step {
     Rewrite(Vec<u32>),
     /// Roll the lane, so that this one can be cleaned.
     Release(u32),
+    /// Read its index, to learn what sorting gains.
+    Measure(u32),
+    /// Replace it with a sorted copy, unless writes need the disk meanwhile.
+    Sort(u32),
 }
 
 /// The goal that a segment misses. The most urgent is first.
@@ -109,6 +147,17 @@ impl Usage {
 
 /// Returns `None` if the goals are met, or if nothing that fits gains anything.
 pub(super) fn next_step(segments: &[Usage], goals: &Goals) -> Option<Step> {
+    reclaim(segments, goals).or_else(|| sort(segments, &goals.order?))
+}
+
+/// The newest come first: they are read most, and retention deletes them last.
+fn sort(segments: &[Usage], goal: &OrderGoal) -> Option<Step> {
+    let is_wanted = |s: &&Usage| s.order == Order::Unmeasured || goal.is_missed(s.order, s.file);
+    let next = segments.iter().filter(|s| !s.is_newest).filter(is_wanted).max_by_key(|s| s.number)?;
+    Some(if next.order == Order::Unmeasured { Step::Measure(next.number) } else { Step::Sort(next.number) })
+}
+
+fn reclaim(segments: &[Usage], goals: &Goals) -> Option<Step> {
     let dead: Vec<u32> =
         segments.iter().filter(|s| s.needed == 0 && !s.is_newest).map(|s| s.number).collect();
     if !dead.is_empty() {
@@ -149,8 +198,13 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
-    const GOALS: Goals =
-        Goals { needed_share: 0.5, newest_waste: 8 * MIB, room: u64::MAX, segment_bytes: 100 * MIB };
+    const GOALS: Goals = Goals {
+        needed_share: 0.5,
+        newest_waste: 8 * MIB,
+        room: u64::MAX,
+        segment_bytes: 100 * MIB,
+        order: None,
+    };
 
     /// Files of 100 MiB, of which so many are needed.
     fn segments(needed: &[u64]) -> Vec<Usage> {
@@ -162,6 +216,7 @@ mod tests {
             is_newest: false,
             is_due: false,
             is_damaged: false,
+            order: Order::Settled,
         };
         (0..).zip(needed).map(usage).collect()
     }
@@ -185,6 +240,24 @@ mod tests {
         all[2].is_damaged = true;
         assert_eq!(next_step(&all, &GOALS), Some(Step::Rewrite(vec![2])));
         assert_eq!(next_step(&segments(&[50, 100]), &GOALS), None);
+    }
+
+    #[test]
+    fn sorting_comes_after_space_and_starts_with_the_newest_that_is_worth_it() {
+        let hour = Duration::from_secs(3600);
+        let order = OrderGoal { least: Priority::Normal, min_age: hour, largest_file: 100 * MIB };
+        let next = |all: &[Usage], order| next_step(all, &Goals { order: Some(order), ..GOALS });
+        let mut all = segments(&[10, 100, 100, 100, 100]);
+        all[1].order = Order::Measured(Priority::Urgent, hour);
+        all[2].order = Order::Measured(Priority::Normal, hour);
+        all[3].order = Order::Measured(Priority::Urgent, hour / 2);
+        all[4].order = Order::Unmeasured;
+        assert_eq!(next(&all, order), Some(Step::Rewrite(vec![0])));
+        assert_eq!(next(&all[1..], order), Some(Step::Measure(4)));
+        assert_eq!(next(&all[1..4], order), Some(Step::Sort(2)));
+        assert_eq!(next(&all[1..4], OrderGoal { least: Priority::Urgent, ..order }), Some(Step::Sort(1)));
+        assert_eq!(next(&all[1..4], OrderGoal { largest_file: 99 * MIB, ..order }), None);
+        assert_eq!(next_step(&all[1..], &GOALS), None);
     }
 
     #[test]

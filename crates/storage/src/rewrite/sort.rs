@@ -1,19 +1,15 @@
-//! Rewrites log segments with scattered ledgers in ledger order, so that a reader gets only its own bytes (R21).
+//! Sets the cleaner's goal for scattered log segments, and rewrites them in ledger order, so that a reader gets only its own bytes (R21).
 //!
 //! The copy is a rewritten segment, and those are never sorted. So sorting writes each entry at most once more, also across restarts,
 //! and needs no stored state.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::atomic::Ordering, time::Duration};
 
 use super::{
     Purpose, Stop,
     activity::{Activity, SHORT_LIFE, Totals},
-    candidates,
     checkpoint::copy_checkpoint,
+    cleaner::{Order, OrderGoal},
     copy::index_error,
     replace,
     runs::{Priority, Runs},
@@ -33,19 +29,27 @@ const RETRY_AFTER: Duration = Duration::from_secs(3600);
 const EARLY_SEAL_INTERVAL: Duration = Duration::from_secs(600);
 
 /// What is known about a sealed log segment since the start.
-#[derive(Debug)]
-struct Tracked {
-    seen_at: Duration,
+#[derive(Debug, Default)]
+pub(super) struct Scatter {
+    /// What sorting gains, and the `boottime` at which that was measured.
+    measured: Option<(Priority, Duration)>,
     retry_at: Duration,
-    /// `None` until it is measured.
-    priority: Option<Priority>,
 }
 
-/// Chooses the segments to sort in one lane.
+impl Scatter {
+    pub(super) fn order(&self, segment: &Segment, now: Duration) -> Order {
+        if now < self.retry_at || !is_sortable(segment) {
+            return Order::Settled;
+        }
+        self.measured
+            .map_or(Order::Unmeasured, |(priority, at)| Order::Measured(priority, now.saturating_sub(at)))
+    }
+}
+
+/// Sets the goal for one lane's order, and lets the cleaner reach the newest segments.
 #[derive(Debug)]
 pub(crate) struct Sorter {
     activity: Activity,
-    segments: BTreeMap<u32, Tracked>,
     /// The number and the live bytes of the active segment when it was last found not to be worth sorting.
     active_measured: (u32, u64),
     small_seal_at: Duration,
@@ -72,10 +76,9 @@ pub(crate) fn backlog(shared: &Shared) -> u64 {
         return 0;
     }
     let of_lane = |lane: &Lane| {
-        let needs_no_sort = lane.needs_no_sort.lock().clone();
-        let segments = lane.segments.read();
-        let waiting = segments.values().filter(|s| is_sealed_log(s) && !needs_no_sort.contains(&s.number));
-        waiting.filter(|s| s.live() > 0 && !s.keep.load(Ordering::Relaxed)).count() as u64
+        let needs_no_sort =
+            |s: &Segment| matches!(s.notes.lock().scatter.measured, Some((Priority::None, _)));
+        lane.segments.read().values().filter(|s| is_sortable(s) && !needs_no_sort(s)).count() as u64
     };
     shared.lanes.iter().map(|lane| of_lane(lane)).sum()
 }
@@ -88,24 +91,61 @@ fn is_sealed_log(segment: &Segment) -> bool {
     !segment.rewritten && segment.footer.get().is_some()
 }
 
+fn is_sortable(segment: &Segment) -> bool {
+    is_sealed_log(segment) && segment.live() > 0 && !segment.keep.load(Ordering::Relaxed)
+}
+
 fn totals(lane: &Lane, at: Duration) -> Totals {
     let live = lane.segments.read().values().map(|s| s.live()).sum();
     let packed_away = lane.packed_away_bytes.load(Ordering::Relaxed);
     Totals { at, live, deleted: lane.deleted_bytes.load(Ordering::Relaxed), packed_away }
 }
 
-/// Whether plain adds would still have room for a whole segment after `bytes` more are taken.
-fn has_room(shared: &Shared, lane: &Lane, bytes: u64) -> bool {
-    lane.space_state() == SpaceState::ReadWrite
-        && shared
-            .disk
-            .space(&lane.dir)
-            .is_ok_and(|space| spare_bytes(shared, space) >= bytes + shared.config.segment_bytes)
+/// The bytes that may be taken so that plain adds still have room for a whole segment, if they have that now.
+fn room(shared: &Shared, lane: &Lane) -> Option<u64> {
+    let space = shared.disk.space(&lane.dir).ok().filter(|_| lane.space_state() == SpaceState::ReadWrite)?;
+    spare_bytes(shared, space).checked_sub(shared.config.segment_bytes)
 }
 
-/// Whether there is room for a copy and for a roll during it, so that the next roll does not end the sort.
-fn may_start(shared: &Shared, lane: &Lane, source_bytes: u64) -> bool {
-    has_room(shared, lane, source_bytes + shared.config.segment_bytes)
+/// The order of a segment. Its index is read once.
+pub(super) fn measure(shared: &Shared, segment: &Segment, pace: &dyn Fn(u64) -> bool) -> Order {
+    let now = shared.config.clock.boottime();
+    let known = segment.notes.lock().scatter.order(segment, now);
+    if known != Order::Unmeasured {
+        return known;
+    }
+    match Runs::of_sealed(shared, segment) {
+        Ok((runs, read)) => {
+            let priority = runs.priority(shared.config.segment_bytes);
+            segment.notes.lock().scatter.measured = Some((priority, now));
+            if pace(read) { Order::Measured(priority, Duration::ZERO) } else { Order::Settled }
+        }
+        Err(error) => {
+            index_error(&error, segment);
+            segment.notes.lock().scatter.retry_at = now + RETRY_AFTER;
+            Order::Settled
+        }
+    }
+}
+
+/// Whether the cleaner would sort this segment if it could touch it.
+fn misses(shared: &Shared, goal: &OrderGoal, segment: &Segment, pace: &dyn Fn(u64) -> bool) -> bool {
+    pace(0) && goal.is_missed(measure(shared, segment, pace), segment.len.load(Ordering::Relaxed))
+}
+
+pub(super) fn copy_sorted(
+    shared: &Shared,
+    lane: &Lane,
+    number: u32,
+    pace: &dyn Fn(u64) -> bool,
+) -> Result<(), Stop> {
+    let source = lane.segment(number).filter(|_| pace(0)).ok_or(Stop::Kept)?;
+    source.notes.lock().scatter.retry_at = shared.config.clock.boottime() + RETRY_AFTER;
+    // Checking the space costs a system call, so the frequent small reads do not do it.
+    let after_write = |bytes| pace(bytes) && room(shared, lane).is_some();
+    replace(shared, lane, vec![source], Purpose::Sort { after_read: pace, after_write: &after_write })?;
+    add(&shared.counters.sorted_segments, 1);
+    Ok(())
 }
 
 impl Sorter {
@@ -113,7 +153,6 @@ impl Sorter {
         let start = totals(lane, now);
         Self {
             activity: Activity::new(start),
-            segments: BTreeMap::new(),
             active_measured: (0, 0),
             small_seal_at: Duration::ZERO,
             written_at_seal: start.written(),
@@ -134,101 +173,26 @@ impl Sorter {
         if !is_enabled(shared) || shared.limbo() || shared.read_only.load(Ordering::Relaxed) {
             return Ok(false);
         }
-        self.segments.retain(|number, _| lane.segment(*number).is_some());
-        lane.needs_no_sort.lock().retain(|number| self.segments.contains_key(number));
+        let goal = OrderGoal {
+            least: Priority::Normal,
+            min_age: if self.activity.is_short_lived() { SHORT_LIFE } else { Duration::ZERO },
+            // It leaves room for a roll during the copy, so that the next roll does not end the sort.
+            largest_file: room(shared, lane).unwrap_or(0).saturating_sub(shared.config.segment_bytes),
+        };
         // The newest sealed segment is no candidate yet, but the backlog must not count it if it needs no sort.
         let newest = lane.segments.read().values().rev().find(|s| is_sealed_log(s)).cloned();
         if let Some(newest) = newest
-            && self.priority(shared, lane, &newest, now, pace) == Priority::Urgent
+            && misses(shared, &OrderGoal { least: Priority::Urgent, ..goal }, &newest, pace)
             // Packing gains too much to wait for the next roll.
             && shared.packs()
-            && self.is_due(shared, lane, &newest, now, pace)
             && let Err(Stop::Fatal(poison)) = copy_checkpoint(shared, lane, &newest)
         {
             return Err(poison);
         }
         if !self.activity.is_short_lived() {
-            self.seal_early(shared, lane, now, pace)?;
+            self.seal_early(shared, lane, &goal, now, pace)?;
         }
-        // The newest first: they are read most, and retention deletes them last.
-        let mut logs = candidates(lane).into_iter().rev().filter(|s| !s.rewritten);
-        let is_chosen = |s: &Arc<Segment>| {
-            self.priority(shared, lane, s, now, pace) >= least && self.is_due(shared, lane, s, now, pace)
-        };
-        let Some(source) = logs.find(is_chosen) else { return Ok(false) };
-        drop(logs);
-        self.tracked(source.number, now).retry_at = now + RETRY_AFTER;
-        // Checking the space costs a system call, so the frequent small reads do not do it.
-        let after_write = |bytes| pace(bytes) && has_room(shared, lane, 0);
-        match replace(
-            shared,
-            lane,
-            vec![source],
-            Purpose::Sort { after_read: pace, after_write: &after_write },
-        ) {
-            Ok(()) => {
-                add(&shared.counters.sorted_segments, 1);
-                Ok(true)
-            }
-            Err(Stop::Kept) => Ok(false),
-            Err(Stop::Fatal(poison)) => Err(poison),
-        }
-    }
-
-    fn tracked(&mut self, segment: u32, now: Duration) -> &mut Tracked {
-        self.segments.entry(segment).or_insert(Tracked { seen_at: now, retry_at: now, priority: None })
-    }
-
-    /// What a sealed log segment gains from sorting. Its index is read once.
-    fn priority(
-        &mut self,
-        shared: &Shared,
-        lane: &Lane,
-        segment: &Segment,
-        now: Duration,
-        pace: &dyn Fn(u64) -> bool,
-    ) -> Priority {
-        let tracked = self.tracked(segment.number, now);
-        if now < tracked.retry_at || segment.live() == 0 || segment.keep.load(Ordering::Relaxed) {
-            return Priority::None;
-        }
-        if let Some(priority) = tracked.priority {
-            return priority;
-        }
-        if !pace(0) {
-            return Priority::None;
-        }
-        match Runs::of_sealed(shared, segment) {
-            Ok((runs, read)) => {
-                let priority = runs.priority(shared.config.segment_bytes);
-                tracked.priority = Some(priority);
-                if priority == Priority::None {
-                    lane.needs_no_sort.lock().insert(segment.number);
-                }
-                if pace(read) { priority } else { Priority::None }
-            }
-            Err(error) => {
-                index_error(&error, segment);
-                tracked.retry_at = now + RETRY_AFTER;
-                Priority::None
-            }
-        }
-    }
-
-    /// Whether a sealed log segment should be sorted now.
-    fn is_due(
-        &mut self,
-        shared: &Shared,
-        lane: &Lane,
-        segment: &Segment,
-        now: Duration,
-        pace: &dyn Fn(u64) -> bool,
-    ) -> bool {
-        let min_age = if self.activity.is_short_lived() { SHORT_LIFE } else { Duration::ZERO };
-        self.priority(shared, lane, segment, now, pace) > Priority::None
-            && now >= self.tracked(segment.number, now).seen_at + min_age
-            && may_start(shared, lane, segment.len.load(Ordering::Relaxed))
-            && pace(0)
+        super::round(shared, lane, Some(OrderGoal { least, ..goal }), pace)
     }
 
     /// On a quiet lane, seals the active segment if that lets it or the newest sealed one be sorted. The latter holds the lane's
@@ -237,6 +201,7 @@ impl Sorter {
         &mut self,
         shared: &Shared,
         lane: &Lane,
+        goal: &OrderGoal,
         now: Duration,
         pace: &dyn Fn(u64) -> bool,
     ) -> Result<(), Poison> {
@@ -245,7 +210,7 @@ impl Sorter {
             segments.values().rev().find(|s| !s.rewritten && s.footer.get().is_some() == sealed).cloned()
         };
         let Some(active) = newest_log(false) else { return Ok(()) };
-        let sealed = newest_log(true).filter(|s| self.is_due(shared, lane, s, now, pace));
+        let sealed = newest_log(true).filter(|s| misses(shared, goal, s, pace));
         let bytes = active.live() + sealed.as_ref().map_or(0, |s| s.live());
         let written = totals(lane, now).written();
         let is_small =
@@ -253,7 +218,7 @@ impl Sorter {
         if !self.activity.is_quiet(bytes) || (is_small && now < self.small_seal_at) {
             return Ok(());
         }
-        let rolls = if self.is_active_due(shared, lane, &active) { 2 } else { usize::from(sealed.is_some()) };
+        let rolls = if self.is_active_due(shared, goal, &active) { 2 } else { usize::from(sealed.is_some()) };
         if rolls == 0 {
             return Ok(());
         }
@@ -278,12 +243,12 @@ impl Sorter {
     }
 
     /// Whether the active segment would be sorted if it were sealed. It is measured again only after it has grown by an eighth.
-    fn is_active_due(&mut self, shared: &Shared, lane: &Lane, active: &Segment) -> bool {
+    fn is_active_due(&mut self, shared: &Shared, goal: &OrderGoal, active: &Segment) -> bool {
         let live = active.live();
         let (number, measured) = self.active_measured;
         let measured = if number == active.number { measured.min(live) } else { 0 };
         self.active_measured = (active.number, measured);
-        if live <= measured + measured / 8 || !may_start(shared, lane, active.len.load(Ordering::Relaxed)) {
+        if live <= measured + measured / 8 || active.len.load(Ordering::Relaxed) > goal.largest_file {
             return false;
         }
         let is_worth_sorting = Runs::of_active(shared, active).is_worth_sorting(shared.config.segment_bytes);

@@ -4,9 +4,10 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use super::{
     candidates,
-    cleaner::{FIXED_BYTES, Goals, Usage, is_under_pressure, needed_share},
+    cleaner::{FIXED_BYTES, Goals, OrderGoal, Usage, is_under_pressure, needed_share},
     copy::{group_bytes, group_slack},
     sample::Saving,
+    sort::Scatter,
 };
 use crate::{
     format::{
@@ -27,6 +28,7 @@ pub(crate) struct Notes {
     /// It holds a deleted ledger, and is rewritten from this `boottime` on. Always `None` without an erasure time.
     pub(super) erase_at: Option<Duration>,
     pub(super) saving: Saving,
+    pub(super) scatter: Scatter,
 }
 
 /// Whether the space that packing would save counts as waste. On a disk with room it is not worth the writes.
@@ -36,7 +38,7 @@ pub(super) fn wants_packing(shared: &Shared, lane: &Lane) -> bool {
 }
 
 /// The segments that may be cleaned now or after a roll, and the goals for them.
-pub(super) fn survey(shared: &Shared, lane: &Lane) -> (Vec<Usage>, Goals) {
+pub(super) fn survey(shared: &Shared, lane: &Lane, order: Option<OrderGoal>) -> (Vec<Usage>, Goals) {
     let (writable, total) = lane.writable_and_total_bytes();
     let core = shared.cores[usize::from(lane.index)].lock();
     let goals = Goals {
@@ -45,6 +47,7 @@ pub(super) fn survey(shared: &Shared, lane: &Lane) -> (Vec<Usage>, Goals) {
         newest_waste: writable.max(small_segment_bytes(shared, total) / 4),
         room: core.copy_room(shared),
         segment_bytes: core.largest_segment_bytes(shared),
+        order,
     };
     let active = core.active.as_ref().map(|active| (active.segment.clone(), active.data_end));
     drop(core);
@@ -77,6 +80,7 @@ pub(super) fn survey(shared: &Shared, lane: &Lane) -> (Vec<Usage>, Goals) {
             is_due: notes.erase_at.is_some_and(|at| at <= now),
             // Only its checkpoint is damaged, or it would be kept. The copy needs none.
             is_damaged: shared.damage.segments.lock().contains_key(&(lane.index, segment.number)),
+            order: notes.scatter.order(&segment, now),
         });
     }
     (all, goals)
