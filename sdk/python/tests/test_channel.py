@@ -82,7 +82,9 @@ class ChannelTest(unittest.TestCase):
         self.assertEqual(decoder.decode(header_frames(1, [("a", "b")])[HEADER.size :]), [("a", "b")])
 
     def test_a_cancellation_reaches_the_server_and_frees_its_stream(self):
-        one = self.serve(("grpc.max_concurrent_streams", 1)).unary_unary("/t/One")
+        # By default, this server also refuses streams while it is still cleaning up a closed one.
+        options = ("grpc.max_concurrent_streams", 1), ("grpc.http.overload_protection", 0)
+        one = self.serve(*options).unary_unary("/t/One")
         hanging = one.future(b"hang")
         self.assertTrue(self.echo.started.wait(TIMEOUT))
         with self.assertLogs("tidemill") as logs:
