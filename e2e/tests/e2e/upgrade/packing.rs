@@ -110,3 +110,49 @@ fn an_older_bookie_and_an_older_broker_work_with_bookies_that_pack() -> Result<(
     scene.members.stop(&BOOKIES[..2])?;
     scene.check(&logs)
 }
+
+#[test]
+#[ignore = "needs the binary of release 0.5.0 in TIDEMILL_PREVIOUS_BIN"]
+fn copies_pass_between_releases_and_survive_a_rollback() -> Result<()> {
+    let older = PathBuf::from(std::env::var_os("TIDEMILL_PREVIOUS_BIN").context("no TIDEMILL_PREVIOUS_BIN")?);
+    let start_older = |scene: &mut Scene, name: &str| {
+        scene.members.binary = Some(older.clone());
+        scene.start_bookies(&[name], &[]).map(|()| scene.members.binary = None)
+    };
+    let mut scene = Scene::with(Members::new()?)?;
+    scene.members.binary = Some(older.clone());
+    scene.members.launch(&["meta-0"], &META_FLAGS)?;
+    scene.members.ok(&format!("cluster init --meta {}", scene.members.quorum()))?;
+    for name in &BOOKIES[1..] {
+        start_older(&mut scene, name)?;
+    }
+    scene.members.stop(&["meta-0"])?;
+    scene.members.start(&["meta-0"], &META_FLAGS)?;
+    scene.start_bookies(&BOOKIES[..1], &["--erasure-time-ms=1m"])?;
+    scene.broker_flags.push("--erasure-time-ms=1m".to_owned());
+    scene.start_broker()?;
+    let mut logs = [scene.create("a", "")?, scene.create("b", "")?, scene.create("deleted", "")?];
+    scene.write(&mut logs, BATCHES)?;
+    scene.pack(&BOOKIES, 3 * BATCHES)?;
+    scene.restart_broker()?;
+    scene.members.ok("topic delete deleted --yes")?;
+    let logs = &logs[..2];
+
+    // An older bookie is drained into a current one, and then a current one into an older one.
+    scene.start_bookies(&["bookie-3"], &[])?;
+    scene.members.ok("bookie drain bookie-2")?;
+    scene.members.stop(&["bookie-2"])?;
+    scene.wait_for("bookie-3", "packed_entries_total", |packed| packed >= f64::from(BATCHES))?;
+    start_older(&mut scene, "bookie-4")?;
+    scene.members.ok("bookie drain bookie-0")?;
+    scene.members.stop(&["bookie-0"])?;
+    scene.compare_replicas(logs)?;
+
+    // The older release replays the blocks in the active segment of the copies, and serves everything alone.
+    scene.members.kill(&["bookie-3"])?;
+    start_older(&mut scene, "bookie-3")?;
+    scene.compare_replicas(logs)?;
+    scene.restart_broker()?;
+    scene.members.stop(&["bookie-1", "bookie-4"])?;
+    scene.check(logs)
+}
