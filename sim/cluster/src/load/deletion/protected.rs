@@ -104,9 +104,29 @@ async fn reopen(run: &Run) -> Result<()> {
     Ok(())
 }
 
+/// A manifest may delete a queue that only its topic protects, because the topic then keeps the messages for the next queue.
+async fn check_topic_of_deleted_queue(run: &Run, topic: &str) -> Result<()> {
+    let (queues, name) = (run.client.queues(), format!("{topic}-again"));
+    let settings = pairs(&format!("queue.topics={topic}"));
+    let request =
+        v1::CreateQueueRequest { name: name.clone(), settings, if_not_exists: true, ..Default::default() };
+    insist("create a queue", || queues.create(request.clone())).await?;
+    sleep(2 * LIST_PAUSE).await;
+    let counts = insist("describe a queue", || queues.describe(&name)).await?.counts.unwrap_or_default();
+    ensure!(
+        counts.available + counts.unread >= MESSAGES,
+        "protected topic {topic} has lost messages: {counts:?}"
+    );
+    Ok(())
+}
+
 /// Rejects the messages of a queue. Each must then have become a dead letter, or still be there.
 async fn check_queue(run: &Run, name: &str) -> Result<()> {
     let queues = run.client.queues();
+    let all = insist("list the queues", || queues.list()).await?;
+    if name == "mail" && all.iter().all(|queue| queue.name != name) {
+        return check_topic_of_deleted_queue(run, name).await;
+    }
     insist("resume a queue", || queues.resume(name)).await?;
     let received = insist("receive", || queues.receive(name, 10, LIST_PAUSE)).await?.messages;
     let receipts: Vec<String> = received.into_iter().map(|message| message.receipt).collect();

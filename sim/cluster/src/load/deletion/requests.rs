@@ -9,6 +9,8 @@ use super::settings::{Object, draw_policy, pick};
 /// The topics and queues that requests name. Only those that the scenario creates with protection have it.
 const TOPICS: [&str; 4] = ["ledger", "inbox", "orders", "mail"];
 const QUEUES: [&str; 5] = ["orders", "mail", "orders-dead", "slow", "fast"];
+/// The manifest that claims groups, exchanges and bindings.
+const MANIFEST: &str = "manifest:default/oracle";
 const EXCHANGES: [&str; 2] = ["dead", "nowhere"];
 
 /// A request, by its name in the API.
@@ -34,10 +36,15 @@ pub(super) enum Request {
     DeleteExchange,
     ApplyPolicy,
     DeletePolicy,
+    DeclareGroup,
+    ReleaseGroup,
+    ApplyExchange,
+    ApplyBindings,
+    DeleteVirtualHost,
 }
 
 impl Request {
-    pub(super) const ALL: [Self; 20] = [
+    pub(super) const ALL: [Self; 25] = [
         Self::AlterTopic,
         Self::DeleteTopic,
         Self::DeleteTopics,
@@ -58,6 +65,11 @@ impl Request {
         Self::DeleteExchange,
         Self::ApplyPolicy,
         Self::DeletePolicy,
+        Self::DeclareGroup,
+        Self::ReleaseGroup,
+        Self::ApplyExchange,
+        Self::ApplyBindings,
+        Self::DeleteVirtualHost,
     ];
 
     /// Half of all draws change a setting, because there are many more of those.
@@ -134,9 +146,66 @@ impl Request {
                 let request = v1::Policy { virtual_host, name, ..Default::default() };
                 client.exchanges().change_policy(PolicyChange::Delete(request), false).await.map(drop)
             }
+            Self::DeclareGroup => declare_queue(client, queue, key, &value).await,
+            Self::ReleaseGroup => client.groups().release(queue, MANIFEST, is_latest).await.map(drop),
+            Self::ApplyExchange => apply_exchange(client, exchange, rng).await,
+            Self::ApplyBindings => apply_bindings(client, is_latest).await,
+            Self::DeleteVirtualHost => {
+                let change =
+                    PolicyChange::DeleteHost(v1::VirtualHost { name: "/".to_owned(), ..Default::default() });
+                client.exchanges().change_policy(change, false).await.map(drop)
+            }
         };
         (shown, result)
     }
+}
+
+/// Claims a queue, and changes one of its settings in the same request.
+async fn declare_queue(client: &Client, queue: &str, key: &str, value: &str) -> Result<(), ClientError> {
+    let described = client.queues().describe(queue).await?;
+    let mut settings = described.settings;
+    settings.insert(key.to_owned(), value.to_owned());
+    settings.retain(|_, value| !value.is_empty());
+    let request = v1::DeclareGroupRequest {
+        group: queue.to_owned(),
+        claim: Some(v1::GroupClaim { uid: MANIFEST.to_owned(), owner: MANIFEST.to_owned() }),
+        topics: described.topics,
+        config: Some(v1::GroupConfig { mode: "queue".to_owned(), settings, ..Default::default() }),
+        ..Default::default()
+    };
+    client.groups().declare(request).await.map(drop)
+}
+
+fn routing_claim() -> v1::RoutingClaim {
+    v1::RoutingClaim { uid: MANIFEST.to_owned(), owner: MANIFEST.to_owned() }
+}
+
+async fn apply_exchange(client: &Client, exchange: &str, rng: &mut StdRng) -> Result<(), ClientError> {
+    let config = v1::ExchangeConfig {
+        alternate: pick(rng, &["", "nowhere"]).to_owned(),
+        internal: rng.random_bool(0.5),
+        auto_delete: rng.random_bool(0.5),
+        ..Default::default()
+    };
+    let request = v1::ApplyExchangeRequest {
+        name: exchange.to_owned(),
+        config: Some(config),
+        claim: rng.random_bool(0.5).then(routing_claim),
+        adoption: v1::Adoption::Take.into(),
+        ..Default::default()
+    };
+    client.exchanges().apply(request).await.map(drop)
+}
+
+/// Claims the binding of the dead letters, and then removes it or replaces its key.
+async fn apply_bindings(client: &Client, is_replaced: bool) -> Result<(), ClientError> {
+    let other = is_replaced.then(|| v1::Binding { key: "other".to_owned(), ..dead_letter_binding() });
+    for bindings in [vec![dead_letter_binding()], other.into_iter().collect()] {
+        let (destination, claim) = (dead_letter_binding().destination, Some(routing_claim()));
+        let request = v1::ApplyBindingsRequest { destination, claim, bindings, dry_run: false };
+        client.exchanges().apply_bindings(request).await?;
+    }
+    Ok(())
 }
 
 async fn delete_first_messages(client: &Client, queue: &str) -> Result<(), ClientError> {
@@ -195,8 +264,6 @@ mod tests {
         LowerTime CreateTopic CreateExchange Bind ApplyVirtualHost ResumeQueue ReleaseClaims ReleaseExchange ReleaseBindings Send Publish \
         Receive ReceiveStream Acknowledge Release Reject Extend RedriveQueue RedriveMessages Subscribe JoinGroup Heartbeat \
         LeaveGroup CommitOffsets ResetOffsets";
-    /// These can remove something, and are not drawn. Most need the claim of a manifest.
-    const NOT_DRAWN: &str = "DeclareGroup ReleaseGroup ApplyExchange ApplyBindings DeleteVirtualHost";
 
     #[test]
     fn every_request_of_the_api_is_drawn_or_listed() {
@@ -204,7 +271,7 @@ mod tests {
         for name in lines.filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next()) {
             let is_known = Request::ALL.iter().any(|request| format!("{request:?}") == name)
                 || READS.split(' ').any(|verb| name.starts_with(verb))
-                || REMOVE_NOTHING.split(' ').chain(NOT_DRAWN.split(' ')).any(|listed| listed == name);
+                || REMOVE_NOTHING.split(' ').any(|listed| listed == name);
             assert!(is_known, "draw {name}, or say why it cannot remove records");
         }
     }
