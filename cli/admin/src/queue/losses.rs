@@ -1,9 +1,11 @@
 //! Describes what a change of a queue's settings can remove.
 
 use tidemill_client::{Client, ClientError, ErrorCode, Subcode, v1};
-use tidemill_queue::Options;
+use tidemill_queue::{Options, confirms, deleting_settings};
 use tidemill_types::{
     Settings,
+    hold::RESTORE_HOLD,
+    protection::DELETE_ON_ACK,
     setting::{Deletion, sentence},
 };
 
@@ -21,6 +23,46 @@ pub(crate) fn of(queue: &v1::Queue, after: &Settings) -> Option<String> {
     let messages = total(&queue.counts.unwrap_or_default());
     (!found.is_empty())
         .then(|| format!("in queue {}, which holds {messages} messages, {}", queue.name, sentence(&found)))
+}
+
+/// Whether a restore holds the queue. Its description leaves that out.
+pub(super) async fn is_held(client: &Client, queue: &str) -> Result<bool, ClientError> {
+    let stored = client.groups().config(queue).await?;
+    Ok(stored.is_some_and(|(config, _)| config.settings.contains_key(RESTORE_HOLD)))
+}
+
+/// What starts to remove messages of a held queue, if a change that names these keys releases it.
+pub(super) fn of_release(queue: &v1::Queue, after: &Settings, named: &[&str]) -> Option<String> {
+    let (name, before) = (&queue.name, queue.settings.iter().collect());
+    let limits = deleting_settings(name, after, &[]);
+    (!limits.is_empty() && confirms(name, &before, after, named))
+        .then(|| format!("this releases the hold of queue {name}, so {}", sentence(&limits)))
+}
+
+/// What is lost in the topics that `after` adds, if they delete on acknowledgement and have kept everything for lack of a queue.
+pub(super) async fn of_first_reader(
+    client: &Client,
+    queue: &v1::Queue,
+    after: &Settings,
+) -> Result<Vec<String>, ClientError> {
+    let limits = deleting_settings(&queue.name, after, &[]);
+    let mut names: Vec<String> = Options::stored(after).topics.iter().map(ToString::to_string).collect();
+    names.retain(|topic| !queue.topics.contains(topic));
+    if limits.is_empty() || names.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = v1::ListTopicsRequest { names, ..v1::ListTopicsRequest::default() };
+    let mut topics = client.control().list_topics(request).await?.topics;
+    let queues = super::state::all(client).await?;
+    topics.retain(|topic| {
+        topic.config.get(DELETE_ON_ACK).is_some_and(|value| value == "true")
+            && queues.iter().all(|other| !other.topics.contains(&topic.name))
+    });
+    let (name, how) = (&queue.name, sentence(&limits));
+    let loss = |topic: &v1::TopicState| {
+        format!("queue {name} is the first to read topic {}, which has {DELETE_ON_ACK}, so {how}", topic.name)
+    };
+    Ok(topics.iter().map(loss).collect())
 }
 
 /// Whether an exchange routes this key anywhere, or `None` if the user may not ask.
@@ -58,6 +100,16 @@ pub(crate) async fn of_route(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn naming_a_held_limit_again_is_asked_about() {
+        let limit = ("queue.max.length".to_owned(), "10".to_owned());
+        let mut queue = v1::Queue { name: "jobs".to_owned(), ..v1::Queue::default() };
+        queue.settings.extend([limit, ("queue.overflow".to_owned(), "drop-head".to_owned())]);
+        let (after, named) = (queue.settings.iter().collect(), ["queue.max.length", "queue.overflow"]);
+        assert!(of_release(&queue, &after, &named).unwrap().contains("more than 10 are waiting"));
+        assert_eq!(of_release(&queue, &after, &["queue.lease.ms"]), None);
+    }
 
     #[test]
     fn the_question_names_the_queue_and_counts_its_policies() {

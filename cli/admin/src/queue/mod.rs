@@ -280,8 +280,15 @@ async fn confirm_losses(
     for (key, value) in changes {
         after.set(key, Some(value.clone()).filter(|value| !value.is_empty()));
     }
-    let of_route = losses::of_route(client, &queue, &after).await?;
-    let consequences: Vec<String> = losses::of(&queue, &after).into_iter().chain(of_route).collect();
+    let named: Vec<&str> = changes.keys().map(String::as_str).collect();
+    let mut consequences: Vec<String> = losses::of(&queue, &after).into_iter().collect();
+    if let Some(release) = losses::of_release(&queue, &after, &named)
+        && losses::is_held(client, name).await?
+    {
+        consequences.push(release);
+    }
+    consequences.extend(losses::of_route(client, &queue, &after).await?);
+    consequences.extend(losses::of_first_reader(client, &queue, &after).await?);
     if consequences.is_empty() { Ok(()) } else { confirm.ask(consequences.join("; ")).await }
 }
 

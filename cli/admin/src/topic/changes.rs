@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, v1};
-use tidemill_topic_config::{Defaults, deletions, described, predict};
-use tidemill_types::{TopicConfig, setting::sentence};
+use tidemill_topic_config::{Defaults, confirms, deleting_settings, deletions, described, predict};
+use tidemill_types::{TopicConfig, hold::RESTORE_HOLD, setting::sentence};
 
 /// What cannot be undone in a requested change, if anything.
 pub(super) async fn irreversible(
@@ -17,8 +17,15 @@ pub(super) async fn irreversible(
     let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
     let page = client.control().list_topics(request).await?;
     let Some(before) = page.topics.first() else { return Ok(None) };
-    let after = predict(described(&before.config), requested.iter().map(|(key, value)| (key, value)));
-    Ok(consequence(before, partitions.unwrap_or(0), &after, Defaults::described(&page.defaults)))
+    let old = described(&before.config);
+    let after = predict(old.clone(), requested.iter().map(|(key, value)| (key, value)));
+    let named: Vec<&str> = requested.iter().map(|(key, _)| key.as_str()).collect();
+    let limits = deleting_settings(&after);
+    let release =
+        (before.config.contains_key(RESTORE_HOLD) && !limits.is_empty() && confirms(&old, &after, &named))
+            .then(|| format!("this releases the hold of topic {name}, so {}", sentence(&limits)));
+    let change = consequence(before, partitions.unwrap_or(0), &after, Defaults::described(&page.defaults));
+    Ok(change.into_iter().chain(release).reduce(|change, release| format!("{change}; {release}")))
 }
 
 /// What cannot be undone if a topic gets these partitions and the configuration `after`.
