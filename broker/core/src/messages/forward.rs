@@ -25,9 +25,10 @@ pub(super) fn subscribe(
     ctx: &RequestContext,
     group: &GroupName,
     requests: BoxStream<'static, MemberRequest>,
+    leave_on_disconnect: bool,
 ) -> BoxStream<'static, Result<Assignment, RequestError>> {
     let (messages, ctx, group) = (messages.clone(), ctx.clone(), group.clone());
-    let requests = requests.map(|request| SubscribeRequest { request, leave_on_disconnect: true });
+    let requests = requests.map(move |request| SubscribeRequest { request, leave_on_disconnect });
     let open = async move {
         let route = messages.groups.coordinator_route(&ctx, &group).await?;
         let assignments =

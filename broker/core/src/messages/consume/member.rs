@@ -148,8 +148,15 @@ impl Member {
         self.report.mark_changed();
         let (requests, outgoing) = mpsc::channel(1);
         let outgoing = futures::stream::iter([self.request()]).chain(ReceiverStream::new(outgoing));
-        let mut assignments =
-            forward::subscribe(&self.messages, &self.ctx, &self.join.group, outgoing.boxed());
+        // If this broker dies, a client that can resume needs its whole session: a Service leads it here for a second or two more.
+        let leave_on_disconnect = self.join.resume.is_none();
+        let mut assignments = forward::subscribe(
+            &self.messages,
+            &self.ctx,
+            &self.join.group,
+            outgoing.boxed(),
+            leave_on_disconnect,
+        );
         let mut sent = Instant::now();
         let mut awaiting = true;
         let mut interval = HEARTBEAT;

@@ -31,7 +31,7 @@ const UNPACED_BYTES: usize = 4 << 10;
 /// The coordinator removes a member whose revocation takes this long, whatever it commits. The stream applies the revoke timeout
 /// itself, so this is the longest that the coordinator allows.
 const REBALANCE_MS: u32 = 3_600_000;
-/// The session of a dynamic member. It matters only if this broker dies together with the coordinator, or silently.
+/// The session of a dynamic member. Unless it can be resumed, that matters only if this broker dies with the coordinator, or silently.
 const SESSION_MS: u32 = 6_000;
 const MAX_NAME_BYTES: usize = 128;
 
