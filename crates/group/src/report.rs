@@ -23,4 +23,6 @@ pub struct HandlerReport {
     pub failures: Option<HandlerFailures>,
     /// The partitions that are failing or paused.
     pub partitions: Vec<PartitionReport>,
+    /// Where it writes dead letters.
+    pub dead_letter_topic: Option<tidemill_types::TopicName>,
 }

@@ -59,8 +59,11 @@ impl Groups {
                 .iter_mut()
                 .filter_map(|(id, report)| Some((id.clone(), report.failures.take()?)))
                 .collect();
-            let partitions = self.progress(ctx, group, Readers::of(&state, reports), tracked, start_at).await;
             let mut dead_letters = self.node.metrics().group_dead_letters.of(group);
+            for topic in reports.values().filter_map(|report| report.dead_letter_topic.as_ref()) {
+                dead_letters.entry(topic.to_string()).or_default();
+            }
+            let partitions = self.progress(ctx, group, Readers::of(&state, reports), tracked, start_at).await;
             dead_letters.retain(|topic, _| may_describe(ctx, Resource::Topic(topic)));
             Ok(GroupDescription { listing: self.listing(summary), state, partitions, failures, dead_letters })
         })

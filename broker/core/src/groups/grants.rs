@@ -103,7 +103,7 @@ impl Groups {
         {
             return;
         }
-        for HandlerReport { failures, partitions } in reports.values_mut() {
+        for HandlerReport { failures, partitions, .. } in reports.values_mut() {
             for failures in partitions.iter_mut().map(|p| &mut p.failures).chain([failures]).flatten() {
                 failures.last_error.clear();
             }
@@ -132,7 +132,10 @@ mod tests {
             let failures = Some(HandlerFailures::new(3, text, 1));
             let id = PartitionId { topic: TopicId(1), index: 0 };
             let partitions = vec![PartitionReport { id, failures: failures.clone(), paused: false }];
-            BTreeMap::from([(MemberId::from("m"), HandlerReport { failures, partitions })])
+            BTreeMap::from([(
+                MemberId::from("m"),
+                HandlerReport { failures, partitions, dead_letter_topic: None },
+            )])
         };
         let (groups, name) = (parts().groups, GroupName::new("g").unwrap());
         for (grant, shown) in [("read:group:g", "secret"), ("describe:group:g", "")] {

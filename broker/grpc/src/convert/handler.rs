@@ -1,6 +1,6 @@
 //! The failures and the progress of applications' handlers.
 
-use tidemill_broker_core::{RequestError, api::WorkReport};
+use tidemill_broker_core::{RequestError, api::WorkReport, names::topic_name};
 use tidemill_group::{HandlerFailures, HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
 use tidemill_proto::v1;
 use tidemill_types::{PartitionId, TopicId};
@@ -25,6 +25,9 @@ pub(crate) fn report(r: v1::HandlerReport) -> Result<HandlerReport, RequestError
     Ok(HandlerReport {
         failures: r.failures.map(failures),
         partitions: r.partitions.into_iter().map(partition).collect(),
+        dead_letter_topic: (!r.dead_letter_topic.is_empty())
+            .then(|| topic_name(&r.dead_letter_topic))
+            .transpose()?,
     })
 }
 
@@ -38,6 +41,7 @@ pub(crate) fn report_to_proto(r: HandlerReport) -> v1::HandlerReport {
     v1::HandlerReport {
         failures: r.failures.map(failures_to_proto),
         partitions: r.partitions.into_iter().take(MAX_REPORTED_PARTITIONS).map(partition).collect(),
+        dead_letter_topic: r.dead_letter_topic.map(|topic| topic.to_string()).unwrap_or_default(),
     }
 }
 

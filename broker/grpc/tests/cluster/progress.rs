@@ -39,7 +39,11 @@ async fn a_group_shows_its_members_report_and_a_stall_that_only_progress_ends() 
         group: "g".into(),
         member: "m".into(),
         epoch: member.epoch,
-        report: Some(v1::HandlerReport { failures: failures("last".into()), partitions }),
+        report: Some(v1::HandlerReport {
+            failures: failures("last".into()),
+            partitions,
+            dead_letter_topic: "dead".into(),
+        }),
         ..Default::default()
     };
     let refusal = groups.heartbeat(beat(vec![paused.clone(); 1_001])).await.unwrap_err();
@@ -47,6 +51,7 @@ async fn a_group_shows_its_members_report_and_a_stall_that_only_progress_ends() 
     groups.heartbeat(beat(vec![failing, paused])).await.unwrap();
     let shown = describe_group(&b).await;
     assert_eq!(shown.members[0].failures, failures("last".into()));
+    assert_eq!(shown.dead_letters, [v1::GroupDeadLetters { topic: "dead".into(), written: 0 }]);
     let rows: Vec<_> = shown.offsets.into_iter().map(|o| (o.failures, o.paused)).collect();
     assert_eq!(rows, [(failures("€".repeat(341)), false), (None, true)]);
 

@@ -23,7 +23,7 @@ struct Kept {
     report: HandlerReport,
 }
 
-/// The last report of each member that has failures or paused partitions.
+/// The last report of each member that has something to report.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reports {
     groups: BTreeMap<GroupName, BTreeMap<MemberId, Kept>>,
@@ -64,7 +64,8 @@ fn fitting(report: &HandlerReport, member: &Member, mut room: usize, now: Now) -
         partitions.push(kept);
     }
     partitions.shrink_to_fit();
-    HandlerReport { failures: checked(report.failures.as_ref(), true, now), partitions }
+    let dead_letter_topic = report.dead_letter_topic.clone();
+    HandlerReport { failures: checked(report.failures.as_ref(), true, now), partitions, dead_letter_topic }
 }
 
 impl Reports {

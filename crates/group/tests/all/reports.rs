@@ -8,7 +8,11 @@ use crate::harness::{World, group, id, join, orders, p};
 fn failing(partitions: impl Iterator<Item = u32>, text: &str) -> HandlerReport {
     let failures = Some(HandlerFailures { count: 3, last_error: text.to_owned(), last_ms: 5 });
     let partition = |index| PartitionReport { id: p(index), failures: failures.clone(), paused: false };
-    HandlerReport { partitions: partitions.map(partition).collect(), failures: failures.clone() }
+    HandlerReport {
+        partitions: partitions.map(partition).collect(),
+        failures: failures.clone(),
+        dead_letter_topic: None,
+    }
 }
 
 /// Sends a heartbeat, which must write nothing, and returns what the coordinator then shows for the member.
@@ -76,7 +80,7 @@ fn a_time_in_the_future_becomes_the_coordinators() {
     let mut w = World::new(1);
     let a = w.join("a");
     let failures = Some(HandlerFailures::new(1, "e", i64::MAX));
-    let shown = send(&mut w, &a, Some(HandlerReport { failures, partitions: Vec::new() })).unwrap();
+    let shown = send(&mut w, &a, Some(HandlerReport { failures, ..HandlerReport::default() })).unwrap();
     assert_eq!(shown.failures.unwrap().last_ms, w.now.wall_ms);
 }
 

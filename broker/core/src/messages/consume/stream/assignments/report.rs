@@ -27,6 +27,6 @@ impl Assignments {
             });
             partitions.push(PartitionReport { id, failures, paused: slot.hold == Some(Hold::Paused) });
         }
-        HandlerReport { failures: self.failures.clone(), partitions }
+        HandlerReport { failures: self.failures.clone(), partitions, dead_letter_topic: None }
     }
 }

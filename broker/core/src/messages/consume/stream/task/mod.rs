@@ -18,7 +18,7 @@ use futures::{
     stream::FuturesUnordered,
 };
 use tidemill_group::HandlerReport;
-use tidemill_types::{ErrorCode, PartitionId};
+use tidemill_types::{ErrorCode, PartitionId, TopicName};
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, MissedTickBehavior, interval, sleep_until},
@@ -119,6 +119,7 @@ impl StreamTask {
     ) -> Self {
         let revoke_timeout = options.consume.join.is_some().then_some(options.consume.revoke_timeout);
         let mut assignments = Assignments::new(options.window as usize, revoke_timeout);
+        assignments.changes.report = options.dead_letter_topic.is_some();
         if let Some(resumed) = resumed {
             assignments.resume(resumed, Instant::now());
         }
@@ -295,7 +296,10 @@ impl StreamTask {
             }
         }
         if std::mem::take(&mut self.assignments.changes.report) {
-            self.reporting.send_replace(Some(self.assignments.report()));
+            let dead_letter_topic =
+                self.options.dead_letter_topic.as_deref().and_then(|name| TopicName::new(name).ok());
+            self.reporting
+                .send_replace(Some(HandlerReport { dead_letter_topic, ..self.assignments.report() }));
         }
         let pressure = self.messages.consume_budget.is_exhausted();
         if pressure && self.sent_at.elapsed() > TICK {
