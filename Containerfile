@@ -18,4 +18,4 @@ ENV PATH=/usr/bin
 USER 65532:65532
 WORKDIR /
 ENTRYPOINT ["/usr/bin/tidemill"]
-LABEL org.opencontainers.image.title="Tidemill" org.opencontainers.image.licenses="Apache-2.0"
+LABEL org.opencontainers.image.title="Tidemill" org.opencontainers.image.licenses="Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ISC AND LGPL-2.1-or-later AND MIT AND MPL-2.0 AND Unicode-3.0 AND Zlib"

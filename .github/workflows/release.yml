@@ -1,4 +1,4 @@
-# Builds the files of a release. A maintainer downloads and publishes them.
+# Builds, signs and attests the files of a release. A maintainer downloads and publishes them.
 name: Release
 
 on:
@@ -38,3 +38,58 @@ jobs:
           name: tidemill-${{ github.ref_name }}
           path: target/release-files
           if-no-files-found: error
+
+  # Only the jobs below can sign. They run no code of the repository or of its dependencies.
+  sign:
+    needs: dist
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      id-token: write
+      attestations: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: tidemill-${{ github.ref_name }}
+      - run: sha256sum --check --strict SHA256SUMS
+      - name: Attest how every file was built
+        uses: actions/attest@v4
+        with:
+          subject-checksums: SHA256SUMS
+      - uses: sigstore/cosign-installer@v4.0.0
+      - name: Sign the checksums
+        run: cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
+      - uses: actions/upload-artifact@v7
+        with:
+          name: tidemill-${{ github.ref_name }}-signature
+          path: SHA256SUMS.sigstore.json
+          if-no-files-found: error
+
+  attest-bills:
+    needs: dist
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      id-token: write
+      attestations: write
+    strategy:
+      matrix:
+        architecture: [x86_64, aarch64]
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: tidemill-${{ github.ref_name }}
+      - id: release
+        run: echo "stem=tidemill-${GITHUB_REF_NAME#v}" >> "$GITHUB_OUTPUT"
+      - name: Attest the bill of the image
+        uses: actions/attest@v4
+        with:
+          subject-path: ${{ steps.release.outputs.stem }}-image-${{ matrix.architecture }}.tar
+          sbom-path: ${{ steps.release.outputs.stem }}-image-${{ matrix.architecture }}.cdx.json
+      - name: Attest the bill of the binary
+        uses: actions/attest@v4
+        with:
+          subject-path: ${{ steps.release.outputs.stem }}-linux-${{ matrix.architecture }}.tar.gz
+          sbom-path: ${{ steps.release.outputs.stem }}-linux-${{ matrix.architecture }}.cdx.json

@@ -119,6 +119,7 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let mut packages = Vec::new();
     for chart in CHARTS {
         let source = copy.path().join("charts").join(chart);
+        fs::copy(workspace.root().join("LICENSE"), source.join("LICENSE")).context("LICENSE")?;
         kube::output(Command::new(&helm).arg("package").arg(source).arg("--destination").arg(&dir))?;
         let package = format!("{chart}-{version}.tgz");
         packages.push(dir.join(&package));

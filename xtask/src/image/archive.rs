@@ -84,7 +84,7 @@ impl Image<'_> {
                 "Labels": {
                     "org.opencontainers.image.title": "Tidemill",
                     "org.opencontainers.image.version": self.version,
-                    "org.opencontainers.image.licenses": "Apache-2.0",
+                    "org.opencontainers.image.licenses": super::notices::LICENSES,
                 },
             },
             "rootfs": { "type": "layers", "diff_ids": [layer_id] },

@@ -9,14 +9,13 @@ use flate2::Compression;
 
 use super::archive::{compress, tar};
 use super::root::{Entry, read, stripped, with_parents};
-use super::{Build, version};
+use super::{Build, notices, version};
 use crate::kube;
 use crate::workspace::Workspace;
 
 /// The files of the checkout that go into the archive beside the binary.
-const FILES: [&str; 6] = [
+const FILES: [&str; 5] = [
     "CHANGELOG.md",
-    "LICENSE",
     "examples/quickstart/cluster.yaml",
     "examples/quickstart/group.yaml",
     "examples/quickstart/topic.yaml",
@@ -41,6 +40,7 @@ pub(crate) fn binary_archive(workspace: &Workspace, build: Build, folder: &str) 
     let mut entries =
         vec![Entry::program(&format!("{folder}/tidemill"), stripped(&binary, build.architecture)?)];
     entries.push(Entry::file(&format!("{folder}/README.md"), README.as_bytes().to_vec()));
+    entries.extend(notices::entries(workspace, build, &["tidemill"], folder)?);
     for file in FILES {
         entries.push(Entry::file(&format!("{folder}/{file}"), read(&workspace.root().join(file))?));
     }

@@ -45,7 +45,7 @@ fn configuration(stage: &str) -> Value {
     let pairs = |rest: &str| -> BTreeMap<String, String> {
         let pair =
             |word: &str| word.split_once('=').map(|(k, v)| (k.to_owned(), v.trim_matches('"').to_owned()));
-        rest.split_whitespace().filter_map(pair).collect()
+        rest.split("\" ").filter_map(pair).collect()
     };
     let mut config = json!({});
     for line in stage.lines() {

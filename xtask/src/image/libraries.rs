@@ -25,6 +25,10 @@ pub(super) struct Library {
 pub(super) struct Package {
     pub(super) name: String,
     pub(super) version: String,
+    pub(super) architecture: String,
+    /// The source package, under whose name vulnerabilities are tracked.
+    pub(super) source: String,
+    pub(super) source_version: String,
 }
 
 /// All libraries that the binaries need, each once. `ldd` cannot tell them for another architecture.
@@ -96,9 +100,14 @@ fn owner(paths: &[&Path]) -> anyhow::Result<Package> {
     for path in &asked {
         let Ok(told) = output(Command::new("dpkg-query").arg("--search").arg(path)) else { continue };
         let Some(name) = owning_package(&told) else { continue };
-        let version = output(Command::new("dpkg-query").args(["--show", "--showformat=${Version}", name]))?;
-        let name = name.split_once(':').map_or(name, |(name, _architecture)| name);
-        return Ok(Package { name: name.to_owned(), version });
+        let format = "--showformat=${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}";
+        let shown = output(Command::new("dpkg-query").args(["--show", format, name]))?;
+        let fields: Vec<String> = shown.split_whitespace().map(str::to_owned).collect();
+        let Ok([name, version, architecture, source, source_version]) = <[String; 5]>::try_from(fields)
+        else {
+            bail!("unexpected output of dpkg-query: {shown}");
+        };
+        return Ok(Package { name, version, architecture, source, source_version });
     }
     bail!("no Debian package owns any of {asked:?}: the image takes its C library from one")
 }

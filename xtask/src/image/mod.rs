@@ -1,6 +1,6 @@
 //! `cargo xtask image`: the container image, without a daemon or a builder.
 //!
-//! One layer with the two binaries, the C library that they are linked against, and the list of everything that went
+//! One layer with the two binaries, the C library that they are linked against, their licences, and the list of everything that went
 //! in. Equal input gives equal bytes: no clock, no user name and no order of a directory gets into them.
 
 mod architecture;
@@ -10,8 +10,10 @@ mod binary;
 mod containerfile;
 mod crates;
 mod libraries;
+mod notices;
 mod root;
 mod sbom;
+mod system;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
 //! The files of the image.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,8 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 use super::archive::Image;
-use super::{Architecture, Build, Profile, libraries, sbom};
+use super::libraries::{self, Package};
+use super::{Architecture, Build, Profile, notices, sbom, system};
 use crate::workspace::Workspace;
 
 /// The binaries, as packages and programs are called alike.
@@ -42,14 +44,15 @@ pub(super) const TEST_CLIENT: &str = "tidemill-e2e-client";
 
 /// Everything that goes into the image. The binaries must be built.
 pub(super) fn entries(workspace: &Workspace, build: Build) -> anyhow::Result<Vec<Entry>> {
-    let mut entries = programs(workspace, build, &BINARIES)?;
+    let (mut entries, mut packages) = programs(workspace, build, &BINARIES)?;
     // A new Docker volume takes the mode of its mount point, and would otherwise be writable only by root.
     entries.push(Entry { mode: 0o1777, ..Entry::folder("data") });
     // Brokers verify the object store's certificate.
     let (bundle, package) = libraries::root_certificates()?;
-    let copyright = format!("usr/share/doc/{}/copyright", package.name);
     entries.push(Entry::file("etc/ssl/certs/ca-certificates.crt", bundle));
-    entries.push(Entry::file(&copyright, read(&Path::new("/").join(&copyright))?));
+    packages.insert(package.clone());
+    entries.extend(system::entries(&packages)?);
+    entries.extend(notices::entries(workspace, build, &BINARIES, "usr/share/doc/tidemill")?);
     let binaries: Vec<(&str, &[u8])> = entries
         .iter()
         .filter_map(|entry| Some((entry.path.strip_prefix("usr/bin/")?, entry.bytes.as_slice())))
@@ -59,13 +62,17 @@ pub(super) fn entries(workspace: &Workspace, build: Build) -> anyhow::Result<Vec
     Ok(with_parents(entries))
 }
 
-/// The files of the test client's image. It must be built.
+/// The files of the test client's image, which is never distributed. It must be built.
 pub(super) fn test_client_entries(workspace: &Workspace) -> anyhow::Result<Vec<Entry>> {
-    Ok(with_parents(programs(workspace, Profile::Dev.on_host(), &[TEST_CLIENT])?))
+    Ok(with_parents(programs(workspace, Profile::Dev.on_host(), &[TEST_CLIENT])?.0))
 }
 
-/// The named programs with the files that they need to run.
-fn programs(workspace: &Workspace, build: Build, names: &[&str]) -> anyhow::Result<Vec<Entry>> {
+/// The named programs with the files that they need to run, and the packages of those files.
+fn programs(
+    workspace: &Workspace,
+    build: Build,
+    names: &[&str],
+) -> anyhow::Result<(Vec<Entry>, BTreeSet<Package>)> {
     let folder = build.folder(workspace)?;
     let built: Vec<PathBuf> = names.iter().map(|name| folder.join(name)).collect();
     for path in &built {
@@ -82,19 +89,12 @@ fn programs(workspace: &Workspace, build: Build, names: &[&str]) -> anyhow::Resu
     for (name, path) in names.iter().zip(&built) {
         entries.push(Entry::program(&format!("usr/bin/{name}"), stripped(path, build.architecture)?));
     }
-    let mut packages = Vec::new();
+    let mut packages = BTreeSet::new();
     for library in found {
         entries.push(Entry::program(library.path.trim_start_matches('/'), read(Path::new(&library.real))?));
-        packages.push(library.package);
+        packages.insert(library.package);
     }
-    packages.sort();
-    packages.dedup();
-    for package in &packages {
-        let from = Path::new("/usr/share/doc").join(&package.name).join("copyright");
-        entries.push(Entry::file(&format!("usr/share/doc/{}/copyright", package.name), read(&from)?));
-    }
-    entries.push(Entry::file("usr/share/doc/tidemill/LICENSE", read(&workspace.root().join("LICENSE"))?));
-    Ok(entries)
+    Ok((entries, packages))
 }
 
 /// Writes the files into an empty folder.

@@ -9,7 +9,7 @@ use anyhow::Context;
 use super::links::{is_external, resolve};
 
 /// The paths of all files in `site`, relative to it.
-pub(super) fn files(site: &Path) -> anyhow::Result<BTreeSet<String>> {
+pub(crate) fn files(site: &Path) -> anyhow::Result<BTreeSet<String>> {
     let (mut files, mut folders) = (BTreeSet::new(), vec![site.to_owned()]);
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {

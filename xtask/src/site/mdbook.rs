@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use crate::conda;
 use crate::workspace::Workspace;
 
+/// After a change, compare `THIRD-PARTY-NOTICES.txt` with the files of the site.
 const VERSION: &str = "0.5.2";
 
 /// Installs the program if it is missing, and returns its path.

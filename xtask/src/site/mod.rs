@@ -13,9 +13,12 @@ use anyhow::{Context, ensure};
 
 use crate::image;
 use crate::workspace::Workspace;
+pub(crate) use check::files;
 use links::Manual;
 
 const CONFIGURATION: &str = include_str!("book.toml");
+/// What mdBook copies into the site. The fonts bring their own licence files.
+const NOTICES: &str = include_str!("THIRD-PARTY-NOTICES.txt");
 const REDIRECTS: &str = "docs/redirects.txt";
 const STYLE: &str = include_str!("manual.css");
 
@@ -55,6 +58,8 @@ fn build(workspace: &Workspace, args: &Args, output: &Path) -> anyhow::Result<BT
     write(&book.path().join("manual.css"), STYLE.as_bytes())?;
     stage(workspace.root(), args.source_url.as_deref(), &book.path().join("src"))?;
     mdbook::build(&program, book.path(), output)?;
+    write(&output.join("LICENSE"), &fs::read(workspace.root().join("LICENSE")).context("LICENSE")?)?;
+    write(&output.join("THIRD-PARTY-NOTICES.txt"), NOTICES.as_bytes())?;
 
     let files = check::files(output)?;
     let broken = check::broken_links(output, &files)?;

@@ -14,6 +14,7 @@ mod needs;
 mod output;
 mod release_files;
 mod released;
+mod scanner;
 mod simulation;
 mod steps;
 mod suites;
@@ -187,7 +188,7 @@ mod tests {
         full.retain(|name| !all.contains(name));
         assert_eq!(
             full.join(" "),
-            "rustdoc nginx bench-tests examples-go examples-java examples-node \
+            "rustdoc nginx sso bench-tests examples-go examples-java examples-node \
              release-files load-balancers hosts crowd"
         );
     }

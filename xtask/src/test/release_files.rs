@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 
-use super::job::Job;
+use super::{job::Job, scanner};
 use crate::image;
 
 pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
@@ -16,9 +16,28 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     job.exec(&job.workspace.program("sha256sum", &["--check", "--strict", "SHA256SUMS"], dir))?;
     let version = image::version(job.workspace)?;
     let manual = format!("tidemill-{version}-manual");
-    let unpack = ["-xzf", &format!("{manual}.tar.gz"), &format!("{manual}/index.html")];
-    job.exec(&job.workspace.program("tar", &unpack, dir))?;
     let name = format!("tidemill-{version}-linux-{ARCH}");
+    let chart = |chart: &str| (format!("{chart}-{version}.tgz"), chart.to_owned(), &["LICENSE"][..]);
+    for (archive, folder, files) in [
+        (
+            format!("{manual}.tar.gz"),
+            manual.clone(),
+            &["index.html", "LICENSE", "THIRD-PARTY-NOTICES.txt"][..],
+        ),
+        (
+            format!("{name}.tar.gz"),
+            name.clone(),
+            &["LICENSE", "THIRD-PARTY-NOTICES.txt", "RUST-COPYRIGHT.html"],
+        ),
+        (format!("tidemill-{version}.tar.gz"), format!("tidemill-{version}"), &["LICENSE"]),
+        (format!("tidemill-{version}.tgz"), "package".to_owned(), &["LICENSE"]),
+        chart("tidemill-crds"),
+        chart("tidemill-operator"),
+    ] {
+        let mut list = job.workspace.program("tar", &["-tzf", &archive], dir);
+        job.exec(list.args(files.iter().map(|file| format!("{folder}/{file}"))))?;
+    }
+    scanner::check(job, &format!("{dir}/tidemill-{version}-image-{ARCH}"))?;
     job.exec(&job.workspace.program("tar", &["-xzf", &format!("{name}.tar.gz")], dir))?;
     let bill: serde_json::Value = serde_json::from_slice(&fs::read(format!("{dir}/{name}.cdx.json"))?)?;
     ensure!(

@@ -34,7 +34,7 @@ impl Step {
 
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
-        ["rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
+        ["rustdoc", "bench-tests", "hosts", "nginx", "sso", "crowd"].contains(&self.name)
             || ["examples-go", "examples-java", "examples-node", "release-files", "load-balancers"]
                 .contains(&self.name)
     }
@@ -293,6 +293,14 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| job.examples(&["nginx"]),
     },
     Step {
+        name: "sso",
+        about: "single sign-on with Keycloak, oauth2-proxy and Chromium",
+        lane: Lane::Clients,
+        needs: &[&BASH, &PYTHON, &NODE, &JAVA, &super::needs::CHROMIUM, &super::needs::MICROMAMBA],
+        after: &["build"],
+        run: |job| job.examples(&["sso"]),
+    },
+    Step {
         name: "workspace",
         about: "the unit and in-process tests of the product, and a few tests with real processes",
         lane: Lane::Clusters,
@@ -374,7 +382,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "release-files",
-        about: "the files of a release, and the quickstart in the unpacked archive",
+        about: "the files of a release, their licences, a scan of the image, and the quickstart in the unpacked archive",
         lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &KCAT, &JAVA, &NODE, &NODE_TOOLS, &MICROMAMBA],
         after: &["build", "venv"],
