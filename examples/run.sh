@@ -4,6 +4,7 @@
 #   examples/run.sh docs [PAGE...]              the code blocks of the README and the manual, and compose.yaml
 #   examples/run.sh console|monitoring          the web console in Chromium; dashboards and alerts in Prometheus
 #   examples/run.sh nginx                       server-sent events and examples/http behind nginx
+#   examples/run.sh sso                         examples/single-sign-on with Keycloak, oauth2-proxy and Chromium
 #   examples/run.sh venv|vet|mypy FILE...       the Python environment and the linters; these need no cluster
 #   examples/run.sh first                       the README's first command and its quickstart, on the default ports
 # TIDEMILL_BIN names the binary; the default is the debug build. Only `first` runs cargo, and it ignores that variable.
@@ -191,7 +192,7 @@ run_nginx() {
 }
 
 # The tests run from a copy beside their packages, so that the checkout stays clean.
-run_console() {
+run_in_browser() {
     require npm node chromium
     mkdir -p "$build/console"
     if ! cmp -s broker/console/tests/package-lock.json "$build/console/installed.json"; then
@@ -208,7 +209,27 @@ run_console() {
         isolated=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
     fi
     (cd "$build/console" && node_modules/.bin/eslint . &&
-        TIDEMILL_BIN=$tidemill ${isolated[@]+"${isolated[@]}"} node --test console.test.js)
+        TIDEMILL_BIN=$tidemill ${isolated[@]+"${isolated[@]}"} node --test "$1")
+}
+
+run_console() {
+    run_in_browser console.test.js
+}
+
+run_sso() {
+    require java mvn micromamba
+    local version=26.4.0
+    export KEYCLOAK_HOME=$build/sso/keycloak-$version OAUTH2_PROXY_HOME=$build/sso/oauth2-proxy-7.15.1 SSO_EXAMPLE=$PWD/examples/single-sign-on
+    mkdir -p "$build/sso"
+    [[ -x $OAUTH2_PROXY_HOME/bin/oauth2-proxy ]] ||
+        micromamba create --yes --quiet --prefix "$OAUTH2_PROXY_HOME" --override-channels --channel conda-forge "oauth2-proxy=${OAUTH2_PROXY_HOME##*-}"
+    if [[ ! -d $KEYCLOAK_HOME ]]; then
+        # An interrupted run must not leave a part of it in the cache.
+        (cd "$dir" && mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
+            -Dartifact="org.keycloak:keycloak-quarkus-dist:$version:tar.gz" -Dproject.basedir="$dir" -DoutputDirectory="$build/sso/unpacked")
+        mv "$build/sso/unpacked/keycloak-$version" "$KEYCLOAK_HOME"
+    fi
+    run_in_browser sso.test.js
 }
 
 run_docs() {
@@ -226,7 +247,7 @@ run_docs() {
 
 require python3
 case ${1:-} in
-    rust | python | go | java | node | docs | console | monitoring | nginx)
+    rust | python | go | java | node | docs | console | monitoring | nginx | sso)
         require_binary "$tidemill"
         "run_$1" "${@:2}"
         ;;
@@ -250,6 +271,6 @@ case ${1:-} in
         go -C examples/go vet ./...
         ;;
     *)
-        fail "usage: examples/run.sh rust|python|go|java|node|docs|first|console|monitoring|nginx|venv|mypy|vet"
+        fail "usage: examples/run.sh rust|python|go|java|node|docs|first|console|monitoring|nginx|sso|venv|mypy|vet"
         ;;
 esac

@@ -73,8 +73,8 @@ pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError
     ] {
         *path = value_of(flag, &words).map(Into::into).or(path.take());
     }
-    if let Some(name) = value_of("--tls-server-name", &words) {
-        client.tls_server_name = Some(name.to_owned());
+    for (flag, name) in [("--tls-server-name", &mut client.tls_server_name), ("--user", &mut client.user)] {
+        *name = value_of(flag, &words).map(Into::into).or(name.take());
     }
     connect::run(&global, |client| async move {
         let names = list(&client, names).await?;

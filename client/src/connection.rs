@@ -123,9 +123,14 @@ impl Service<http::Request<Body>> for Connection {
         Box::pin(async move {
             let mut sent = None;
             if let Some(token) = &shared.token {
-                let header = token.header().await;
-                request.headers_mut().insert(http::header::AUTHORIZATION, header.clone());
-                sent = Some(header);
+                match token.add_to(request.headers_mut()).await {
+                    Ok(header) => sent = Some(header),
+                    Err(why) => {
+                        return Ok(
+                            convert::status(ErrorCode::Unauthenticated, &why, Details::default()).into_http()
+                        );
+                    }
+                }
             }
             let response = match channel.call(request).await {
                 Ok(response) => response,

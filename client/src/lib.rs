@@ -95,7 +95,7 @@ pub use producer::{
 };
 pub use queue::{Queues, Settlement};
 pub use schemas::Schemas;
-pub use security::Security;
+pub use security::{Security, TokenSource};
 pub use tidemill_proto::v1;
 pub use tidemill_record::{Compression, Header, HeaderRef};
 pub use tidemill_runtime::net::tls::{ClientTls, Pem};

@@ -1,7 +1,8 @@
 // Signing in and out.
 
-import { hasToken, isEncrypted, session, signIn, signOut } from "./api.js";
+import { chooseUser, hasChosenUser, hasToken, isEncrypted, session, signIn, signOut } from "./api.js";
 import { code, field, h, muted, problem } from "./dom.js";
+import { visible } from "./format.js";
 
 /** @param {string | null} reason Why the last token was refused. */
 export function signInForm(reason) {
@@ -29,8 +30,28 @@ export function signInForm(reason) {
     muted("Only this tab keeps the token."));
 }
 
-/** Who is signed in. A client certificate cannot be signed out. */
+/** Offers the users that a token's groups belong to. @param {{users: string, user_count: string}} details Of the refusal. */
+export function userChoice({ users, user_count: count }) {
+  const names = users.split(",");
+  const other = h("input", { required: true, pattern: "[A-Za-z0-9._@\\-]+", maxlength: 253 });
+  function submit(event) {
+    event.preventDefault();
+    chooseUser(other.value);
+  }
+  return h("section", { class: "sign-in" }, h("p", {}, "You act as one user at a time, with only that user's grants."),
+    h("div", { class: "controls" }, names.map((name) => h("button", { click: () => chooseUser(name) }, name))),
+    names.length < Number(count) && h("form", { submit }, field("Another user", other), h("div", { class: "controls" }, h("button", {}, "Continue"))),
+    hasToken() && h("div", { class: "controls" }, h("button", { click: () => signOut() }, "Sign out")));
+}
+
+/** For a token that a proxy has added. Pasting another one would not help. @param {string} reason */
+export const proxyRefusal = (reason) => h("section", { class: "sign-in" }, problem(reason),
+  muted("The cluster has refused the token from your login. Show this message to an administrator."));
+
+/** Who is signed in. A client certificate and a proxy's session cannot be signed out. */
 export function account() {
-  return h("div", { class: "account" }, h("span", {}, "Signed in as ", h("strong", {}, session.user)),
+  const user = h("strong", {}, session.user);
+  return h("div", { class: "account" }, h("span", {}, "Signed in as ", session.person ? [h("bdi", {}, visible(session.person)), " (", user, ")"] : user),
+    hasChosenUser() && h("button", { click: () => chooseUser() }, "Switch user"),
     hasToken() && h("button", { click: () => signOut() }, "Sign out"));
 }

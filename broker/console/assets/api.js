@@ -1,9 +1,9 @@
 // Requests to the broker.
 
-const [TOKEN, REASON] = ["tidemill-token", "tidemill-sign-out-reason"];
+const [TOKEN, USER, REASON] = ["tidemill-token", "tidemill-user", "tidemill-sign-out-reason"];
 
-/** The broker's name, whether actions are on, the user, and whether it may see the cluster and the users. Filled in before the first page is shown. */
-export const session = { broker: "", actions: false, user: null, grants: [], cluster: false, users: false };
+/** The broker's name, whether actions are on, the user, the person, and whether it may see the cluster and the users. Filled in before the first page is shown. */
+export const session = { broker: "", actions: false, user: null, person: null, grants: [], cluster: false, users: false };
 
 /** The path of the console, with a final slash. It is `/ui/` unless a proxy adds a prefix. */
 export const root = new URL("..", import.meta.url).pathname;
@@ -16,11 +16,23 @@ export const declaredName = (kind, stored) => declaredNames.get(`${kind}/${store
 
 export const isEncrypted = location.protocol === "https:";
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
+export const hasChosenUser = () => sessionStorage.getItem(USER) !== null;
+
+/** Acts as one of the users that a token's groups belong to. Without a name, it asks again. @param {string} [name] */
+export function chooseUser(name) {
+  if (name) sessionStorage.setItem(USER, name);
+  else sessionStorage.removeItem(USER);
+  location.assign(root);
+}
 
 /** Keeps `token` if the broker accepts it. @param {string} token */
 export async function signIn(token) {
   if (!/^[!-~]+$/.test(token)) throw new Error("A token has only ASCII letters, digits and punctuation, and no spaces.");
-  await request(`${root}api/session`, {}, token);
+  sessionStorage.removeItem(USER);
+  await request(`${root}api/session`, {}, token).catch((error) => {
+    // The token is valid, and the next page offers its users.
+    if (!error.details?.users) throw error;
+  });
   sessionStorage.setItem(TOKEN, token);
   location.reload();
 }
@@ -28,6 +40,7 @@ export async function signIn(token) {
 /** The reload discards everything that the page has loaded. @param {string} [reason] */
 export function signOut(reason = "") {
   sessionStorage.removeItem(TOKEN);
+  sessionStorage.removeItem(USER);
   sessionStorage.setItem(REASON, reason);
   location.reload();
 }
@@ -41,17 +54,20 @@ export function signOutReason() {
 
 /** @param {string} url @param {RequestInit} options @param {string | null} [token] */
 async function request(url, options, token = sessionStorage.getItem(TOKEN)) {
-  const headers = { ...options.headers, ...(token && isEncrypted && { authorization: `Bearer ${token}` }) };
+  const user = sessionStorage.getItem(USER);
+  const headers = { ...options.headers, ...(token && isEncrypted && { authorization: `Bearer ${token}` }), ...(user && { "tidemill-user": user }) };
   const response = await fetch(url, { ...options, headers }).catch(() => {
     throw new Error("The broker does not respond. Check that it is running.");
   });
   if (response.ok && response.headers.get("content-type") === "application/octet-stream") return response.arrayBuffer();
+  // A proxy's session has ended. It sends the browser to its login when the page is loaded again.
+  if (response.status === 401 && !response.headers.has("www-authenticate") && session.user) location.reload();
   const text = await response.text();
   if (response.headers.get("content-type") !== "application/json") throw new Error(text || response.statusText);
   const body = JSON.parse(text);
   // After AUTHENTICATION_EXPIRED the token may still be valid. The next request shows that.
   if (body.code === "UNAUTHENTICATED" && session.user) signOut(`You were signed out: ${body.message}.`);
-  if (!response.ok) throw Object.assign(new Error(`${body.message} (${body.code})`), { status: response.status });
+  if (!response.ok) throw Object.assign(new Error(`${body.message} (${body.code})`), { status: response.status, details: body.details, hasToken: body.hasToken });
   for (const entry of body.declared ?? []) declaredNames.set(`${entry.kind}/${entry.stored}`, entry);
   return body;
 }

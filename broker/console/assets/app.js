@@ -1,6 +1,6 @@
 // Chooses the page from the path.
 
-import { account, signInForm } from "./account.js";
+import { account, proxyRefusal, signInForm, userChoice } from "./account.js";
 import { declaredName, hasToken, read, root, session, signOut, signOutReason } from "./api.js";
 import { connections } from "./connections.js";
 import { code, h, href, muted, problem, shownName } from "./dom.js";
@@ -49,10 +49,13 @@ async function start() {
     Object.assign(session, await read("session"));
   } catch (error) {
     if (error.status === 401 || error.status === 403) {
-      if (hasToken()) return signOut(`You were signed out: ${error.message}.`);
-      document.title = "Sign in · Tidemill";
+      const hasChoice = Boolean(error.details?.users);
+      if (hasToken() && !hasChoice) return signOut(`You were signed out: ${error.message}.`);
+      const title = hasChoice ? "Choose a user" : error.hasToken ? "No access" : "Sign in";
+      const refusal = () => (error.hasToken ? proxyRefusal(error.message) : signInForm(error.status === 403 ? error.message : signOutReason()));
+      document.title = `${title} · Tidemill`;
       document.querySelector("nav").replaceChildren();
-      main.replaceChildren(h("h1", {}, "Sign in"), signInForm(error.status === 403 ? error.message : signOutReason()));
+      main.replaceChildren(h("h1", {}, title), hasChoice ? userChoice(error.details) : refusal());
       return;
     }
     main.replaceChildren(problem(error.message), muted("This page keeps trying."));

@@ -4,12 +4,15 @@ import { read, session } from "./api.js";
 import { h, muted, numeric, searchableList } from "./dom.js";
 import { duration, visible } from "./format.js";
 
-const HEADS = [["User", "user", "text"], "Client name", ["Protocol", "protocol", "text"], ["Address", "address", "text"], ["Broker", "broker", "text"], ["Open for", "age"]];
+const HEADS = [["User", "user", "text"], "Credential", "Client name", ["Protocol", "protocol", "text"], ["Address", "address", "text"], ["Broker", "broker", "text"], ["Open for", "age"]];
 
 const seconds = (ms) => (ms < 1_000 ? "0 s" : duration(ms - (ms % 1_000)));
 
+/** A person's name says more than the ID, which is then in the tooltip. */
+const credential = (c) => h("bdi", { title: c.person ? visible(c.credential) : false }, visible(c.person || c.credential));
+
 function cells(c, unnamed) {
-  return [c.user || h("span", { class: "muted" }, unnamed), h("bdi", {}, visible(c.name)),
+  return [c.user || h("span", { class: "muted" }, unnamed), credential(c), h("bdi", {}, visible(c.name)),
     [c.protocol, c.tls && " with TLS"], c.address, c.broker, seconds(c.ageMs)];
 }
 

@@ -954,7 +954,7 @@ test("connections show Kafka's client id and AMQP's connection name", async (t) 
   assert.equal(await page.locator("main img").count(), 0);
   await page.getByLabel("Search connections").fill("billing-w");
   await rowWith("billing-worker").getByText("amqp").waitFor();
-  assert.match(cli(["stats", "connections", "--search=billing-w"]), / amqp .* billing-worker$/m);
+  assert.match(cli(["stats", "connections", "--search=billing-w"]), / amqp .* billing-worker +- +-$/m);
   assert.equal(JSON.parse(cli(["stats", "connections", "--search=onerror", "-o", "json"]))[0].name, HOSTILE);
 });
 

@@ -73,8 +73,8 @@ mod transactions;
 mod users;
 
 pub use access::{
-    Access, Bill, Credentials, Declaration, Expressions, ListenerName, Method, Patience, Pause, Principal,
-    Profile, RequestContext, ScramExchange, Work,
+    Access, Bill, CredentialName, Credentials, Declaration, Expressions, ListenerName, Method, NamedUser,
+    Patience, Pause, Principal, Profile, RequestContext, ScramExchange, Work,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
 pub use admin::Admin;

@@ -15,6 +15,10 @@ pub(crate) const FORWARDED: &str = "tidemill-asked";
 pub(crate) const PRINCIPAL: &str = "tidemill-principal";
 /// Takes precedence over [`PRINCIPAL`], which keeps the name that brokers of an earlier version understand.
 pub(crate) const QUALIFIED_PRINCIPAL: &str = "tidemill-qualified-principal";
+/// Metadata on a request from another broker: the ID of the principal's credential, and the name of its person. Both can be any
+/// text, so they are in Base64.
+pub(crate) const CREDENTIAL: &str = "tidemill-credential";
+pub(crate) const PERSON: &str = "tidemill-person";
 /// Metadata with a Kubernetes operator's epoch, in decimal.
 const OPERATOR_EPOCH: &str = "tidemill-operator-epoch";
 /// The broker responds this much before the caller's deadline, so that the caller still learns the outcome.

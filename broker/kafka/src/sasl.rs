@@ -1,7 +1,7 @@
 //! The SASL mechanisms.
 
 use tidemill_broker_core::{
-    Access, Broker, Credentials, Principal, RequestContext, RequestError, ScramExchange,
+    Access, Broker, Credentials, NamedUser, Principal, RequestContext, RequestError, ScramExchange,
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{ErrorCode, user::ScramHash};
@@ -121,7 +121,9 @@ fn bearer(message: &[u8]) -> Option<(&str, Credentials<'_>)> {
     let header = fields.next()?.strip_prefix(['n', 'y'])?.strip_prefix(',')?.strip_suffix(',')?;
     let authzid = if header.is_empty() { header } else { header.strip_prefix("a=")? };
     let (scheme, token) = fields.find_map(|field| field.strip_prefix("auth="))?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then_some((authzid, Credentials::Bearer(token.trim())))
+    scheme
+        .eq_ignore_ascii_case("bearer")
+        .then_some((authzid, Credentials::Bearer(token.trim(), NamedUser::Preferred(authzid))))
 }
 
 #[cfg(test)]
@@ -131,7 +133,7 @@ mod tests {
     #[test]
     fn a_bearer_message_has_a_token_among_its_extensions() {
         let parsed = bearer(b"n,a=app,\x01host=x\x01auth=Bearer t\x01trace=1\x01\x01");
-        assert!(matches!(parsed, Some(("app", Credentials::Bearer("t")))));
+        assert!(matches!(parsed, Some(("app", Credentials::Bearer("t", NamedUser::Preferred("app"))))));
         for bad in ["", "n,", "n,,\x01\x01", "n,,\x01auth=Basic t\x01\x01", "p=x,,\x01auth=Bearer t\x01\x01"]
         {
             assert!(bearer(bad.as_bytes()).is_none(), "{bad:?}");

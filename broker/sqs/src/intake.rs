@@ -52,7 +52,7 @@ impl Intake<'_, '_> {
             }
             (_, None) => Credentials::None,
             (_, Some((scheme, token))) if scheme.eq_ignore_ascii_case("bearer") => {
-                Credentials::Bearer(token.trim())
+                Credentials::bearer(token, &head.headers)
             }
             (_, Some(_)) => return Box::pin(self.signed(head, body)).await,
         };

@@ -204,6 +204,31 @@ spec:
                 - issuer
                 - subject
                 type: object
+              oidcGroup:
+                description: |-
+                  A group of an OpenID Connect issuer whose members authenticate as this user, and share its quotas. Allowed only in the
+                  Cluster's namespace.
+                properties:
+                  group:
+                    description: The group, exactly as in the tokens' groups claim.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 253 bytes, and no control characters
+                      rule: size(bytes(self)) <= 253 && !self.matches(r'\p{Cc}')
+                  issuer:
+                    description: The `iss` claim. The Cluster must list it in `spec.security.oidc.issuers`.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 253 bytes, and no control characters
+                      rule: size(bytes(self)) <= 253 && !self.matches(r'\p{Cc}')
+                required:
+                - group
+                - issuer
+                type: object
               password:
                 description: >-
                   An existing Secret with the user's password for Kafka and AMQP. It cannot be
@@ -295,7 +320,7 @@ spec:
             - fieldPath: .username
               message: "* stands for all users, and can have only grants"
               optionalOldSelf: true
-              rule: "(!has(self.username) || self.username != '*' || !(has(self.serviceAccountName) || has(self.secretName) || has(self.password) || has(self.oidc) || has(self.certificateCommonName) || has(self.certificateSubject) || has(self.quotas))) || oldSelf.hasValue() && (has(self.certificateCommonName) ? has(oldSelf.value().certificateCommonName) && self.certificateCommonName == oldSelf.value().certificateCommonName : !has(oldSelf.value().certificateCommonName)) && (has(self.certificateSubject) ? has(oldSelf.value().certificateSubject) && self.certificateSubject == oldSelf.value().certificateSubject : !has(oldSelf.value().certificateSubject)) && (has(self.oidc) ? has(oldSelf.value().oidc) && self.oidc == oldSelf.value().oidc : !has(oldSelf.value().oidc)) && (has(self.password) ? has(oldSelf.value().password) && self.password == oldSelf.value().password : !has(oldSelf.value().password)) && (has(self.quotas) ? has(oldSelf.value().quotas) && self.quotas == oldSelf.value().quotas : !has(oldSelf.value().quotas)) && (has(self.secretName) ? has(oldSelf.value().secretName) && self.secretName == oldSelf.value().secretName : !has(oldSelf.value().secretName)) && (has(self.serviceAccountName) ? has(oldSelf.value().serviceAccountName) && self.serviceAccountName == oldSelf.value().serviceAccountName : !has(oldSelf.value().serviceAccountName)) && (has(self.username) ? has(oldSelf.value().username) && self.username == oldSelf.value().username : !has(oldSelf.value().username))"
+              rule: "(!has(self.username) || self.username != '*' || !(has(self.serviceAccountName) || has(self.secretName) || has(self.password) || has(self.oidc) || has(self.oidcGroup) || has(self.certificateCommonName) || has(self.certificateSubject) || has(self.quotas))) || oldSelf.hasValue() && (has(self.certificateCommonName) ? has(oldSelf.value().certificateCommonName) && self.certificateCommonName == oldSelf.value().certificateCommonName : !has(oldSelf.value().certificateCommonName)) && (has(self.certificateSubject) ? has(oldSelf.value().certificateSubject) && self.certificateSubject == oldSelf.value().certificateSubject : !has(oldSelf.value().certificateSubject)) && (has(self.oidc) ? has(oldSelf.value().oidc) && self.oidc == oldSelf.value().oidc : !has(oldSelf.value().oidc)) && (has(self.oidcGroup) ? has(oldSelf.value().oidcGroup) && self.oidcGroup == oldSelf.value().oidcGroup : !has(oldSelf.value().oidcGroup)) && (has(self.password) ? has(oldSelf.value().password) && self.password == oldSelf.value().password : !has(oldSelf.value().password)) && (has(self.quotas) ? has(oldSelf.value().quotas) && self.quotas == oldSelf.value().quotas : !has(oldSelf.value().quotas)) && (has(self.secretName) ? has(oldSelf.value().secretName) && self.secretName == oldSelf.value().secretName : !has(oldSelf.value().secretName)) && (has(self.serviceAccountName) ? has(oldSelf.value().serviceAccountName) && self.serviceAccountName == oldSelf.value().serviceAccountName : !has(oldSelf.value().serviceAccountName)) && (has(self.username) ? has(oldSelf.value().username) && self.username == oldSelf.value().username : !has(oldSelf.value().username))"
             - fieldPath: .password
               message: password and secretName are mutually exclusive
               optionalOldSelf: true

@@ -28,6 +28,10 @@ pub enum ContextCommand {
         /// Context name: 1 to 63 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
         #[arg(value_parser = name)]
         name: String,
+        /// Program and arguments that print a token, or kubectl's ExecCredential. It runs without a shell, once for each command and
+        /// again shortly before the token expires. [default: none]
+        #[arg(last = true, value_name = "TOKEN_COMMAND")]
+        token_command: Vec<String>,
     },
     /// Make a context the current one. --server, --context and TIDEMILL_SERVER override it.
     Use {
@@ -166,13 +170,15 @@ pub fn run(global: &Global, matches: &ArgMatches, command: ContextCommand) -> Re
         ContextCommand::List(OutputArgs { output }) => {
             return list(&all, global, overridden_by(global, matches), output);
         }
-        ContextCommand::Add { name } => {
+        ContextCommand::Add { name, token_command } => {
             for server in &global.server {
                 tidemill_runtime::net::endpoint(server.strip_prefix("https://").unwrap_or(server))
                     .map_err(|e| CliError::usage("--server", e.to_string()))?;
             }
             let (servers, connect_to) = (global.server.clone(), global.connect_to.clone());
-            let settings = ClientSettings::to_save(global)?;
+            let mut global = global.clone();
+            global.client.token_command = (!token_command.is_empty()).then_some(token_command);
+            let settings = ClientSettings::to_save(&global)?;
             let credentials = match settings.credentials() {
                 "none" => String::new(),
                 kind => format!(" with a {}", kind.replace('-', " ")),

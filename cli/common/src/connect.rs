@@ -134,6 +134,7 @@ pub fn open(global: &Global) -> BoxFuture<'_, Result<Client, CliError>> {
     Box::pin(async move {
         let config = config(global);
         let security = crate::security::of(global)?;
+        crate::security::obtain_token(global).await?;
         let connected = tokio::select! {
             connected = Client::connect_with(config.clone(), security) => connected,
             never = crate::reachability::report(&config) => match never {},
@@ -280,7 +281,7 @@ pub fn lookup_failed(e: &ClientError, needed: &str) -> CliError {
 
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
-    const HELP: [(&str, &str); 11] = [
+    const HELP: [(&str, &str); 13] = [
         (
             " is denied by deny:",
             "no grant overrides a denial; an administrator removes it from this user or from `*` with `tidemill user alter NAME --revoke DENIAL`",
@@ -314,8 +315,13 @@ fn security_help(why: &str) -> Option<&'static str> {
         ),
         (
             "no user has the identity",
-            "an administrator adds it with `tidemill user create NAME` and --service-account, --oidc or --certificate",
+            "an administrator adds it with `tidemill user create NAME` and --service-account, --oidc, --oidc-group or --certificate",
         ),
+        (
+            "groups belong to several users",
+            "choose one with --user NAME, which `tidemill context add` also saves",
+        ),
+        ("the token cannot act as user", "name another user with --user NAME"),
     ];
     HELP.iter().find(|(reason, _)| why.contains(reason)).map(|(_, help)| *help)
 }

@@ -35,6 +35,10 @@ pub struct ClientSettings {
     #[arg(long, global = true, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_file: Option<PathBuf>,
+    /// A program and its arguments that print a bearer token. Only a context has one.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_command: Option<Vec<String>>,
     /// Client certificate, with --key-file. Also `TIDEMILL_CERT_FILE`. [default: none]
     #[arg(long, global = true, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,6 +51,10 @@ pub struct ClientSettings {
     #[arg(long, global = true, value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_server_name: Option<String>,
+    /// User to act as, if the groups in an OIDC token belong to several. [default: the token's only user]
+    #[arg(long, global = true, value_name = "NAME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
 }
 
 /// The settings of the context in use.
@@ -72,6 +80,7 @@ impl ClientSettings {
             cert_file: certificate.map(PathBuf::from),
             key_file: key.map(PathBuf::from),
             tls_server_name: name.map(text),
+            ..Self::default()
         }
     }
 
@@ -79,18 +88,23 @@ impl ClientSettings {
     pub(crate) fn or(self, other: Self) -> Self {
         let has_credentials = self.token.is_some()
             || self.token_file.is_some()
+            || self.token_command.is_some()
             || self.cert_file.is_some()
             || self.key_file.is_some();
         let ca_file = self.ca_file.clone().or_else(|| other.ca_file.clone());
         let tls_server_name = self.tls_server_name.clone().or_else(|| other.tls_server_name.clone());
-        Self { ca_file, tls_server_name, ..if has_credentials { self } else { other } }
+        // A saved user belongs to the credentials beside it.
+        let user = self.user.clone();
+        let credentials = if has_credentials { self } else { other };
+        Self { ca_file, tls_server_name, user: user.or_else(|| credentials.user.clone()), ..credentials }
     }
 
-    /// The kind of credentials: `token`, `token-file`, `certificate` or `none`.
+    /// The kind of credentials: `token`, `token-file`, `token-command`, `certificate` or `none`.
     pub fn credentials(&self) -> &'static str {
         match (&self.token, &self.token_file, &self.cert_file) {
             (Some(_), ..) => "token",
             (_, Some(_), _) => "token-file",
+            _ if self.token_command.is_some() => "token-command",
             (.., Some(_)) => "certificate",
             _ => "none",
         }

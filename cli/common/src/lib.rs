@@ -20,4 +20,5 @@ pub mod store;
 pub mod stored_name;
 pub mod table;
 pub mod tls;
+mod token_command;
 pub mod values;

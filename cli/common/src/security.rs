@@ -5,11 +5,11 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-use tidemill_client::{ClientTls, Pem, Security};
+use tidemill_client::{ClientTls, Pem, Security, TokenSource};
 use tidemill_runtime::net::Dialer;
-use tidemill_types::role::Role;
+use tidemill_types::{ErrorCode, role::Role};
 
-use crate::{credentials::ClientSettings, error::CliError, global::Global};
+use crate::{credentials::ClientSettings, error::CliError, global::Global, token_command::TokenCommand};
 
 static HAS_CREDENTIALS: AtomicBool = AtomicBool::new(false);
 
@@ -24,6 +24,19 @@ impl ClientSettings {
         if all.token.is_some() && all.token_file.is_some() {
             return Err(CliError::usage("credentials", "both a token and a token file are set")
                 .help("unset TIDEMILL_TOKEN or TIDEMILL_TOKEN_FILE"));
+        }
+        if all.token_command.is_some() && (all.token.is_some() || all.token_file.is_some()) {
+            return Err(CliError::usage(
+                "credentials",
+                "a token command cannot be combined with another token",
+            ));
+        }
+        if all.user.is_some() && !all.credentials().starts_with("token") {
+            return Err(CliError::usage(
+                "--user",
+                "it chooses among the users of a token, and no token is set",
+            )
+            .help("give a token with TIDEMILL_TOKEN, --token-file or a context"));
         }
         if all.cert_file.is_some() != all.key_file.is_some() {
             return Err(CliError::usage("credentials", "a client certificate needs its key").help(
@@ -41,8 +54,26 @@ impl ClientSettings {
             let absolute = |path: &Path| path.metadata().and_then(|_| std::path::absolute(path));
             *path = absolute(path).map_err(|e| crate::error::unreadable(path, &e))?;
         }
+        // A name without a slash is looked up in PATH each time.
+        let program = all.token_command.as_mut().and_then(|line| line.first_mut());
+        if let Some(program) = program.filter(|program| program.contains('/')) {
+            let path = Path::new(program.as_str());
+            let absolute = path.metadata().and_then(|_| std::path::absolute(path));
+            *program = absolute.map_err(|e| crate::error::unreadable(path, &e))?.display().to_string();
+        }
         Ok(all)
     }
+}
+
+/// Runs the token command, if there is one. A person may have to sign in, which must not count against a request's timeout.
+pub(crate) async fn obtain_token(global: &Global) -> Result<(), CliError> {
+    if let Some(line) = ClientSettings::merged(global, ClientSettings::from_env())?.token_command {
+        TokenCommand::shared(&line).token().await.map_err(|why| {
+            CliError::new("credentials", why, ErrorCode::Unauthenticated)
+                .help("run the command yourself to check it; `tidemill context add` replaces it")
+        })?;
+    }
+    Ok(())
 }
 
 /// The TLS settings and credentials of every connection to a broker. Without any, a process with `--tls-dir` uses its role.
@@ -55,15 +86,19 @@ pub fn of(global: &Global) -> Result<Security, CliError> {
         return Ok(if is_https && !role.is_encrypted() { security } else { security.dialer(role) });
     }
     HAS_CREDENTIALS.store(all.credentials() != "none", Ordering::Relaxed);
-    let security = Security::default().tls(ClientTls {
+    let mut security = Security::default().tls(ClientTls {
         ca: all.ca_file.map(Pem::File),
         certificate: all.cert_file.map(Pem::File).zip(all.key_file.map(Pem::File)),
         server_name: all.tls_server_name,
     });
-    Ok(match (all.token, all.token_file) {
-        (Some(token), _) => security.token(token.0),
-        (None, Some(path)) => security.token_file(path),
-        (None, None) => security,
+    if let Some(user) = all.user {
+        security = security.user(user);
+    }
+    Ok(match (all.token, all.token_file, all.token_command) {
+        (Some(token), ..) => security.token(token.0),
+        (None, Some(path), _) => security.token_file(path),
+        (None, None, Some(line)) => security.token_source(TokenCommand::shared(&line)),
+        (None, None, None) => security,
     })
 }
 
@@ -101,6 +136,15 @@ mod tests {
         let none = ClientSettings::default;
         assert_eq!(merged("--server a:1", true, none()).unwrap(), token("saved"));
         assert_eq!(merged("--server b:1", true, none()).unwrap(), none());
+    }
+
+    #[test]
+    fn a_named_user_stays_with_its_token_unless_the_flag_replaces_it() {
+        let saved = ClientSettings { user: Some("shop".to_owned()), ..token("saved") };
+        assert_eq!(token("variable").or(saved.clone()), token("variable"));
+        assert_eq!(ClientSettings::default().or(saved.clone()), saved);
+        assert_eq!(merged("--server a:1 --user shop", true, token("variable")).unwrap(), saved);
+        assert!(merged("--server b:1 --user shop", true, ClientSettings::default()).is_err());
     }
 
     #[test]

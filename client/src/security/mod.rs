@@ -12,6 +12,7 @@ use tidemill_runtime::net::{
 };
 use tidemill_types::ErrorCode;
 
+pub use self::token::TokenSource;
 use self::{grace::Files, token::Source};
 pub(crate) use self::{grace::Grace, rejection::Trust, token::Token};
 use crate::ClientError;
@@ -23,6 +24,7 @@ use crate::ClientError;
 pub struct Security {
     tls: Option<ClientTls>,
     token: Option<Source>,
+    user: Option<String>,
     dialer: Option<Dialer>,
 }
 
@@ -52,7 +54,7 @@ impl Security {
         };
         let server_name = text("TIDEMILL_TLS_SERVER_NAME");
         let tls = ClientTls { ca: file("TIDEMILL_CA_FILE"), certificate, server_name };
-        Ok(Self { tls: (tls != ClientTls::default()).then_some(tls), token, dialer: None })
+        Ok(Self { tls: (tls != ClientTls::default()).then_some(tls), token, user: None, dialer: None })
     }
 
     /// Uses TLS with these settings. They replace an earlier [`Self::ca_file`].
@@ -83,6 +85,18 @@ impl Security {
         Self { token: Some(Source::File(path.into())), ..self }
     }
 
+    /// Authenticates with the token that `source` returns for each request.
+    #[must_use]
+    pub fn token_source(self, source: Arc<dyn TokenSource>) -> Self {
+        Self { token: Some(Source::Dynamic(source)), ..self }
+    }
+
+    /// Acts as this user, if the groups in an OIDC token belong to several. A token that cannot act as this user is refused.
+    #[must_use]
+    pub fn user(self, name: impl Into<String>) -> Self {
+        Self { user: Some(name.into()), ..self }
+    }
+
     /// Opens connections with this dialer instead of the TLS settings. The roles of a cluster use it with their certificates.
     #[must_use]
     pub fn dialer(self, dialer: Dialer) -> Self {
@@ -93,7 +107,11 @@ impl Security {
     pub(crate) fn load(self, servers: &[String]) -> Result<Transport, ClientError> {
         let needs_tls =
             self.tls.is_some() || self.token.is_some() || servers.iter().any(|s| strip_https(s).is_some());
-        let token = self.token.map(Token::load).transpose()?.map(Arc::new);
+        if self.user.is_some() && self.token.is_none() {
+            return Err(invalid("credentials: a user can be named only together with a token"));
+        }
+        let load = |source| Token::load(source, self.user.as_deref());
+        let token = self.token.map(load).transpose()?.map(Arc::new);
         let is_file = |pem: &Pem| matches!(pem, Pem::File(path) if path.is_file());
         let tls = self.tls.as_ref().filter(|_| self.dialer.is_none());
         let certificate = tls.and_then(|tls| tls.certificate.as_ref()).is_some_and(|(pem, _)| is_file(pem));

@@ -79,7 +79,12 @@ impl From<Identity> for v1::UserIdentity {
             Identity::ServiceAccount { namespace, name } => {
                 Kind::ServiceAccount(format!("{namespace}/{name}"))
             }
-            Identity::Oidc { issuer, subject } => Kind::Oidc(v1::OidcSubject { issuer, subject }),
+            Identity::Oidc { issuer, subject } => {
+                Kind::Oidc(v1::OidcSubject { issuer, subject, group: String::new() })
+            }
+            Identity::OidcGroup { issuer, group } => {
+                Kind::Oidc(v1::OidcSubject { issuer, subject: String::new(), group })
+            }
             Identity::Certificate { common_name } => Kind::Certificate(common_name),
             Identity::CertificateSubject { subject } => Kind::Certificate(format!("{SUBJECT}{subject}")),
         };
@@ -87,7 +92,7 @@ impl From<Identity> for v1::UserIdentity {
     }
 }
 
-/// The identity in a message. `None` if it has no kind, or if a ServiceAccount is not written as `NAMESPACE/NAME`.
+/// The identity in a message. `None` if it has no kind, both an OIDC subject and a group, or if a ServiceAccount is not written as `NAMESPACE/NAME`.
 #[must_use]
 pub fn identity(message: v1::UserIdentity) -> Option<Identity> {
     Some(match message.kind? {
@@ -95,7 +100,13 @@ pub fn identity(message: v1::UserIdentity) -> Option<Identity> {
             let (namespace, name) = text.split_once('/').filter(|(_, name)| !name.contains('/'))?;
             Identity::ServiceAccount { namespace: namespace.to_owned(), name: name.to_owned() }
         }
-        Kind::Oidc(v1::OidcSubject { issuer, subject }) => Identity::Oidc { issuer, subject },
+        Kind::Oidc(v1::OidcSubject { issuer, subject, group }) => {
+            match (subject.is_empty(), group.is_empty()) {
+                (_, true) => Identity::Oidc { issuer, subject },
+                (true, false) => Identity::OidcGroup { issuer, group },
+                (false, false) => return None,
+            }
+        }
         Kind::Certificate(text) => match text.strip_prefix(SUBJECT).filter(|rest| rest.contains('=')) {
             Some(subject) => Identity::CertificateSubject { subject: subject.to_owned() },
             None => Identity::Certificate { common_name: text },

@@ -36,6 +36,7 @@ impl Subcode<'static> {
         Self::SCHEMA_REFERENCED,
         Self::DELETION_PROTECTED,
         Self::CONNECTION_RENEWED,
+        Self::AMBIGUOUS_USER,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -81,6 +82,8 @@ impl Subcode<'static> {
     pub const DELETION_PROTECTED: Self = Self("DELETION_PROTECTED");
     /// With `NOT_READY`: the broker ended a stream in order, so that its client can move to a new connection.
     pub const CONNECTION_RENEWED: Self = Self("CONNECTION_RENEWED");
+    /// With `PERMISSION_DENIED`: a token's groups belong to several users, and the client has named none of them.
+    pub const AMBIGUOUS_USER: Self = Self("AMBIGUOUS_USER");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

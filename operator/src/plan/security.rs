@@ -56,13 +56,13 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
                 .map_err(|e| format!("spec.security.delegations[{namespace}].limits.storedBytes: {e}"))?;
         }
     }
-    if let Some(oidc) = spec.security.as_ref().and_then(|security| security.oidc.as_ref())
-        && let Some(unknown) = oidc.audiences.iter().find(|a| !oidc.issuers.contains(&a.issuer))
-    {
-        return Err(format!(
-            "spec.security.oidc.audiences: the issuer {:?} is not in issuers",
-            unknown.issuer
-        ));
+    if let Some(oidc) = spec.security.as_ref().and_then(|security| security.oidc.as_ref()) {
+        let audiences = oidc.audiences.iter().map(|entry| ("audiences", &entry.issuer));
+        let mut entries =
+            audiences.chain(oidc.group_claims.iter().map(|entry| ("groupClaims", &entry.issuer)));
+        if let Some((field, issuer)) = entries.find(|(_, issuer)| !oidc.issuers.contains(issuer)) {
+            return Err(format!("spec.security.oidc.{field}: the issuer {issuer:?} is not in issuers"));
+        }
     }
     let Some(tls) = &spec.tls else { return Ok(()) };
     let outside = |d: &Option<Duration>, allowed| d.as_ref().is_some_and(|d| seconds(d, &allowed).is_none());

@@ -2074,8 +2074,7 @@ func (x *RetireBookieRequest) GetBookie() string {
 
 type RetireBookieResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the bookie is retired, now or earlier. False if refused for the reasons in `bookie`. Without a response, assume that
-	// it is not retired.
+	// True if the bookie is retired, now or earlier. False if refused for the reasons in `bookie`. Without a response, assume false.
 	Retired bool `protobuf:"varint,1,opt,name=retired,proto3" json:"retired,omitempty"`
 	// The bookie and what still depends on it.
 	Bookie        *BookieNeeds `protobuf:"bytes,2,opt,name=bookie,proto3" json:"bookie,omitempty"`
@@ -4164,8 +4163,7 @@ func (x *ListQueueStatisticsResponse) GetSummary() *ListSummary {
 	return nil
 }
 
-// The counts are about 2 seconds old, and absent until the queue's coordinator has reported them. Rates are averages over the last
-// 30 seconds.
+// The counts are about 2 seconds old, and absent until the queue's coordinator has reported them. Rates are 30-second averages.
 type QueueStatistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the queue.
@@ -4536,7 +4534,11 @@ type ClientConnection struct {
 	// For a worker, the time since it last asked for messages. It is 0 while the worker waits or is subscribed.
 	IdleMs *uint64 `protobuf:"varint,7,opt,name=idle_ms,json=idleMs,proto3,oneof" json:"idle_ms,omitempty"`
 	// Kafka's client id or AMQP's connection name. Empty if there is none, or if the user is not shown.
-	Name          string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	// What the client has authenticated with, such as `token:ID` or `oidc:ISSUER#SUBJECT`. Empty if the user is not shown.
+	Credential string `protobuf:"bytes,9,opt,name=credential,proto3" json:"credential,omitempty"`
+	// The name of the person in its OIDC token. Empty if there is none, or if the user is not shown.
+	Person        string `protobuf:"bytes,10,opt,name=person,proto3" json:"person,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4623,6 +4625,20 @@ func (x *ClientConnection) GetIdleMs() uint64 {
 func (x *ClientConnection) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *ClientConnection) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *ClientConnection) GetPerson() string {
+	if x != nil {
+		return x.Person
 	}
 	return ""
 }
@@ -5249,7 +5265,7 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"\x8e\x01\n" +
 	"\x17ListConnectionsResponse\x12?\n" +
 	"\vconnections\x18\x01 \x03(\v2\x1d.tidemill.v1.ClientConnectionR\vconnections\x122\n" +
-	"\asummary\x18\x02 \x01(\v2\x18.tidemill.v1.ListSummaryR\asummary\"\xdb\x01\n" +
+	"\asummary\x18\x02 \x01(\v2\x18.tidemill.v1.ListSummaryR\asummary\"\x93\x02\n" +
 	"\x10ClientConnection\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\tR\bprotocol\x12\x18\n" +
@@ -5258,7 +5274,12 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\x03tls\x18\x05 \x01(\bR\x03tls\x12\x15\n" +
 	"\x06age_ms\x18\x06 \x01(\x04R\x05ageMs\x12\x1c\n" +
 	"\aidle_ms\x18\a \x01(\x04H\x00R\x06idleMs\x88\x01\x01\x12\x12\n" +
-	"\x04name\x18\b \x01(\tR\x04nameB\n" +
+	"\x04name\x18\b \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"credential\x18\t \x01(\tR\n" +
+	"credential\x12\x16\n" +
+	"\x06person\x18\n" +
+	" \x01(\tR\x06personB\n" +
 	"\n" +
 	"\b_idle_ms\"1\n" +
 	"\x16DescribeTrafficRequest\x12\x17\n" +

@@ -101,8 +101,10 @@ type User struct {
 	PreviousCredentialId string `protobuf:"bytes,9,opt,name=previous_credential_id,json=previousCredentialId,proto3" json:"previous_credential_id,omitempty"`
 	// Output only. When that credential stops working, in ms since the Unix epoch; 0 if none is valid.
 	PreviousCredentialExpiresMs int64 `protobuf:"varint,10,opt,name=previous_credential_expires_ms,json=previousCredentialExpiresMs,proto3" json:"previous_credential_expires_ms,omitempty"`
-	unknownFields               protoimpl.UnknownFields
-	sizeCache                   protoimpl.SizeCache
+	// Output only. The user was restored from a backup that omitted its SQS secret key, so SQS refuses it. Its token still works.
+	LacksSqsSecretKey bool `protobuf:"varint,11,opt,name=lacks_sqs_secret_key,json=lacksSqsSecretKey,proto3" json:"lacks_sqs_secret_key,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
@@ -205,6 +207,13 @@ func (x *User) GetPreviousCredentialExpiresMs() int64 {
 	return 0
 }
 
+func (x *User) GetLacksSqsSecretKey() bool {
+	if x != nil {
+		return x.LacksSqsSecretKey
+	}
+	return false
+}
+
 // An identity that another system vouches for.
 type UserIdentity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -294,7 +303,7 @@ type UserIdentity_ServiceAccount struct {
 }
 
 type UserIdentity_Oidc struct {
-	// The subject of an OIDC issuer's tokens.
+	// A subject or a group of an OIDC issuer.
 	Oidc *OidcSubject `protobuf:"bytes,2,opt,name=oidc,proto3,oneof"`
 }
 
@@ -309,13 +318,15 @@ func (*UserIdentity_Oidc) isUserIdentity_Kind() {}
 
 func (*UserIdentity_Certificate) isUserIdentity_Kind() {}
 
-// The subject of an OIDC issuer's tokens.
+// A subject or a group of an OIDC issuer. Set exactly one of `subject` and `group`.
 type OidcSubject struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The `iss` claim.
 	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// The `sub` claim.
-	Subject       string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	// A value of the issuer's groups claim. A user with the token's subject takes precedence. Needs feature level 19.
+	Group         string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -360,6 +371,13 @@ func (x *OidcSubject) GetIssuer() string {
 func (x *OidcSubject) GetSubject() string {
 	if x != nil {
 		return x.Subject
+	}
+	return ""
+}
+
+func (x *OidcSubject) GetGroup() string {
+	if x != nil {
+		return x.Group
 	}
 	return ""
 }
@@ -517,8 +535,11 @@ type ApplyUserRequest struct {
 	// With `keep_previous_ms`: the ID of the credential that clients use, which is the current or the previous one. Only that one
 	// is kept, so a repeated rotation cannot revoke it. An ID that is no longer valid keeps nothing. Empty: the current credential.
 	KeepCredentialId string `protobuf:"bytes,9,opt,name=keep_credential_id,json=keepCredentialId,proto3" json:"keep_credential_id,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With CREDENTIAL_ACTION_UNSPECIFIED: the user's current token. Its SQS secret key is derived from it and stored, which ends
+	// `lacks_sqs_secret_key` without a rotation. Any other token is refused.
+	CurrentToken  string `protobuf:"bytes,10,opt,name=current_token,json=currentToken,proto3" json:"current_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApplyUserRequest) Reset() {
@@ -610,6 +631,13 @@ func (x *ApplyUserRequest) GetKeepPreviousMs() uint64 {
 func (x *ApplyUserRequest) GetKeepCredentialId() string {
 	if x != nil {
 		return x.KeepCredentialId
+	}
+	return ""
+}
+
+func (x *ApplyUserRequest) GetCurrentToken() string {
+	if x != nil {
+		return x.CurrentToken
 	}
 	return ""
 }
@@ -2019,7 +2047,7 @@ var File_tidemill_v1_users_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\n" +
-	"\x17tidemill/v1/users.proto\x12\vtidemill.v1\x1a\x17tidemill/v1/admin.proto\"\xc0\x03\n" +
+	"\x17tidemill/v1/users.proto\x12\vtidemill.v1\x1a\x17tidemill/v1/admin.proto\"\xf1\x03\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
@@ -2034,15 +2062,17 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\x14rabbitmq_permissions\x18\b \x03(\tR\x13rabbitmqPermissions\x124\n" +
 	"\x16previous_credential_id\x18\t \x01(\tR\x14previousCredentialId\x12C\n" +
 	"\x1eprevious_credential_expires_ms\x18\n" +
-	" \x01(\x03R\x1bpreviousCredentialExpiresMs\"\x95\x01\n" +
+	" \x01(\x03R\x1bpreviousCredentialExpiresMs\x12/\n" +
+	"\x14lacks_sqs_secret_key\x18\v \x01(\bR\x11lacksSqsSecretKey\"\x95\x01\n" +
 	"\fUserIdentity\x12)\n" +
 	"\x0fservice_account\x18\x01 \x01(\tH\x00R\x0eserviceAccount\x12.\n" +
 	"\x04oidc\x18\x02 \x01(\v2\x18.tidemill.v1.OidcSubjectH\x00R\x04oidc\x12\"\n" +
 	"\vcertificate\x18\x03 \x01(\tH\x00R\vcertificateB\x06\n" +
-	"\x04kind\"?\n" +
+	"\x04kind\"U\n" +
 	"\vOidcSubject\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
-	"\asubject\x18\x02 \x01(\tR\asubject\"\xbe\x01\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\tR\x05group\"\xbe\x01\n" +
 	"\n" +
 	"UserQuotas\x12-\n" +
 	"\x13bytes_in_per_second\x18\x01 \x01(\x04R\x10bytesInPerSecond\x12/\n" +
@@ -2051,7 +2081,7 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\vconnections\x18\x04 \x01(\x04R\vconnections\"3\n" +
 	"\tUserClaim\x12\x10\n" +
 	"\x03uid\x18\x01 \x01(\tR\x03uid\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\x98\x03\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xbd\x03\n" +
 	"\x10ApplyUserRequest\x12%\n" +
 	"\x04user\x18\x01 \x01(\v2\x11.tidemill.v1.UserR\x04user\x12=\n" +
 	"\n" +
@@ -2065,7 +2095,9 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\bpassword\x18\x06 \x01(\tH\x00R\bpassword\x88\x01\x01\x12'\n" +
 	"\x0fremove_password\x18\a \x01(\bR\x0eremovePassword\x12(\n" +
 	"\x10keep_previous_ms\x18\b \x01(\x04R\x0ekeepPreviousMs\x12,\n" +
-	"\x12keep_credential_id\x18\t \x01(\tR\x10keepCredentialIdB\v\n" +
+	"\x12keep_credential_id\x18\t \x01(\tR\x10keepCredentialId\x12#\n" +
+	"\rcurrent_token\x18\n" +
+	" \x01(\tR\fcurrentTokenB\v\n" +
 	"\t_password\"\xaa\x01\n" +
 	"\x11ApplyUserResponse\x12%\n" +
 	"\x04user\x18\x01 \x01(\v2\x11.tidemill.v1.UserR\x04user\x12\x18\n" +

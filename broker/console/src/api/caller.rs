@@ -1,6 +1,6 @@
 //! Who calls the API.
 
-use axum::http::{header::AUTHORIZATION, request::Parts};
+use axum::http::{HeaderMap, header::AUTHORIZATION};
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     AuthMode, ConsoleMode, Credentials, Method,
@@ -23,10 +23,10 @@ pub(super) fn begin<'a>(session: &'a Session, name: &str) -> Request<'a> {
     request
 }
 
-pub(super) fn credentials(head: &Parts) -> Credentials<'_> {
+pub(super) fn credentials(headers: &HeaderMap) -> Credentials<'_> {
     // Another scheme may be meant for a proxy in front of the console.
-    match head.headers.get(AUTHORIZATION).and_then(|v| v.to_str().ok()?.split_once(' ')) {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Credentials::Bearer(token.trim()),
+    match headers.get(AUTHORIZATION).and_then(|v| v.to_str().ok()?.split_once(' ')) {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Credentials::bearer(token, headers),
         _ => Credentials::None,
     }
 }
@@ -40,6 +40,7 @@ pub(super) fn session(call: &Call<'_>) -> Value {
         "broker": call.console.name,
         "actions": call.console.mode == ConsoleMode::Actions,
         "user": is_authenticated.then_some(&profile.name),
+        "person": call.ctx.principal().credential().and_then(|credential| credential.person.as_deref()),
         "grants": profile.grants.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "cluster": cluster,
         "users": cluster && (is_authenticated || call.console.slot.access().mode() == AuthMode::Off),

@@ -40,6 +40,8 @@ fn connection(c: &ClientConnection) -> Value {
     json!({
         "user": c.user,
         "name": c.name,
+        "credential": c.credential,
+        "person": c.person,
         "protocol": c.protocol,
         "address": c.address,
         "tls": c.tls,

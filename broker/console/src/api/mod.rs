@@ -35,7 +35,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
-    Broker, ConsoleMode, Deadline, ListenerName, RequestContext, RequestError,
+    Broker, ConsoleMode, Credentials, Deadline, ListenerName, RequestContext, RequestError,
     listener::{self, Admitted, Authentication, Policy, QuotaPolicy, Traffic},
     quoted,
 };
@@ -178,6 +178,7 @@ pub(crate) async fn serve(
     Path(operation): Path<String>,
     request: Request,
 ) -> Response {
+    let has_token = matches!(caller::credentials(request.headers()), Credentials::Bearer(..));
     let result = Box::pin(dispatch(&console, &operation, request)).await;
     // A renewed certificate can only be presented on a new connection.
     let has_expired = result.as_ref().is_err_and(|e| e.code() == ErrorCode::AuthenticationExpired);
@@ -185,7 +186,9 @@ pub(crate) async fn serve(
     let (status, (kind, body)) = match result {
         Ok(content) => (StatusCode::OK, content),
         Err(e) => {
-            let text = json!({ "code": e.code().wire(), "message": e.details().message }).to_string();
+            // A page cannot see the token that a proxy adds to its requests.
+            let details: HashMap<_, _> = e.details().extra.iter().cloned().collect();
+            let text = json!({ "code": e.code().wire(), "message": e.details().message, "details": details, "hasToken": has_token }).to_string();
             (status_of(e.code()), (JSON, Bytes::from(text)))
         }
     };
@@ -226,7 +229,7 @@ async fn respond(
 ) -> Result<Content, RequestError> {
     let (head, body) = request.into_parts();
     let (is_action, deadline) = (is_action(&head.method, operation), Deadline::within(TIMEOUT));
-    pending.authenticate(caller::credentials(&head)).await?;
+    pending.authenticate(caller::credentials(&head.headers)).await?;
     let Admitted { ctx, meter, .. } = pending.admit(0, deadline).await?;
     let form = if head.method == Method::POST {
         let body = ctx.deadline.bound(to_bytes(body, MAX_FORM)).await?;

@@ -18,6 +18,7 @@ use tidemill_types::user::{Identity, STORED_ADMIN_LEVEL, StoredCredential, UserN
 use tokio::{sync::watch, time::Instant};
 
 use super::{
+    CredentialName,
     administrator::{STORED_ADMIN, stored_name},
     audit::Auditor,
     known_user::{ClusterView, KnownUser},
@@ -51,11 +52,9 @@ pub(super) struct Account {
     pub(super) auditor: Auditor,
 }
 
-/// Distinguishes a user from earlier and later ones with its name. The signing key lasts as long as the user, and the ID does not
-/// reveal it.
+/// [`credential::user_id`], as owners store it.
 fn user_id(user: &UserRecord) -> String {
-    let [a, b, c, d, e, f, g, h, ..] = credential::mac(&user.signing_key.0, b"user id");
-    format!("{:016x}", u64::from_be_bytes([a, b, c, d, e, f, g, h]))
+    format!("{:016x}", u64::from_be_bytes(credential::user_id(user)))
 }
 
 pub(super) fn with_id(user: KnownUser) -> (Arc<KnownUser>, Arc<str>) {
@@ -135,12 +134,19 @@ pub(super) struct Found {
     account: Arc<Account>,
     revoked: Arc<Revocation>,
     secret: Option<Proved>,
+    credential: Option<Arc<CredentialName>>,
 }
 
 impl Found {
     /// The same user, whose authentication also ends when `secret` stops working.
     pub(super) fn proved(self, secret: Proved) -> Self {
-        Self { secret: Some(secret), ..self }
+        let credential = CredentialName::of_secret(&self.record.credential, secret).map(Arc::new);
+        Self { secret: Some(secret), credential, ..self }
+    }
+
+    /// The same user, for a caller with a credential that is no stored secret, or that has been verified before.
+    pub(super) fn presented(self, credential: Option<Arc<CredentialName>>) -> Self {
+        Self { credential, ..self }
     }
 
     /// The same user. It is `Ok` if one of its valid tokens has this digest.
@@ -158,7 +164,8 @@ impl Found {
     /// Call it once the caller has proved that it is this user.
     pub(super) fn principal(self, method: Method, expires: Option<SystemTime>) -> Principal {
         let revoked = self.revoked.of(self.secret).clone();
-        Principal(Kind::User(Arc::new(Caller { account: self.account, method, expires, revoked })), None)
+        let Self { account, credential, .. } = self;
+        Principal(Kind::User(Arc::new(Caller { account, method, credential, expires, revoked })), None)
     }
 }
 
@@ -260,7 +267,7 @@ impl Accounts {
         let account = self.users.cached().by_name.get(stored_name(name))?.clone();
         let revoked = account.revoked.lock().clone();
         let (record, current) = account.record_with_id();
-        (*current == *id).then_some(Found { record, account, revoked, secret: None })
+        (*current == *id).then_some(Found { record, account, revoked, secret: None, credential: None })
     }
 
     pub(super) fn cached(&self, key: Key<'_>) -> Option<Found> {
@@ -275,7 +282,13 @@ impl Accounts {
             Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
         }?;
         let revoked = account.revoked.lock().clone();
-        let found = Found { record: account.record(), account: account.clone(), revoked, secret: None };
+        let found = Found {
+            record: account.record(),
+            account: account.clone(),
+            revoked,
+            secret: None,
+            credential: None,
+        };
         match key {
             Key::TokenDigest(digest) => found.with_token(digest).ok(),
             _ => Some(found),

@@ -1,7 +1,7 @@
 //! The audit lines that may be thinned: decisions about access, logins and failed logins, and the limit of
 //! those about temporary queues. Those of changes are in `crate::audit`.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_runtime::{
@@ -11,9 +11,9 @@ use tidemill_runtime::{
 use tokio::time::Instant;
 
 use super::{
-    ListenerName, RequestContext,
+    CredentialName, ListenerName, RequestContext,
     metrics::AccessMetrics,
-    principal::{Kind, Method, Principal},
+    principal::{Kind, Principal},
     quota::Bucket,
 };
 use crate::error::RequestError;
@@ -24,8 +24,14 @@ const RATE: u64 = 20;
 const BURST: u64 = 200;
 /// How long the count of suppressed lines waits for a line to carry it, before it gets one of its own.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
-/// The console has no connections or sessions. A user's requests are one login until they pause for this long.
+/// The console has no connections or sessions. The requests with one credential from one address are one login until they pause
+/// for this long.
 const CONSOLE_IDLE: Duration = Duration::from_secs(300);
+/// The most such logins of one user that are remembered. Each request of a further one counts as a login.
+const MAX_CONSOLE_LOGINS: usize = 1_000;
+
+/// The address and the credential of somebody who uses the console.
+type ConsoleLogin = (Option<IpAddr>, Option<CredentialName>);
 
 /// Lines that share a limit.
 #[derive(Clone, Copy)]
@@ -54,8 +60,8 @@ impl Class {
 pub(super) struct Auditor {
     metrics: AccessMetrics,
     limit: LineLimit,
-    /// Where and when it last used the console.
-    console: Mutex<Option<(Option<IpAddr>, Instant)>>,
+    /// When each of its logins last used the console.
+    console: Mutex<HashMap<ConsoleLogin, Instant>>,
 }
 
 /// A limit for each [`Class`]. Clones share them.
@@ -115,8 +121,14 @@ impl LineLimit {
 }
 
 /// A line about the client of `ctx`, which acts as `principal`.
-fn line_of(ctx: &RequestContext, principal: &str, method: Method, message: &'static str) -> Line {
-    with_client(Line::new(message).text("principal", principal).text("method", method.as_str()), ctx)
+fn line_of(ctx: &RequestContext, principal: &Principal, message: &'static str) -> Line {
+    let credential = principal.credential();
+    let line = Line::new(message)
+        .text("principal", principal.name())
+        .text("method", principal.method().as_str())
+        .optional("credential", credential.map(|credential| credential.id.as_str()))
+        .optional("person", credential.and_then(|credential| credential.person.as_deref()));
+    with_client(line, ctx)
 }
 
 fn with_client(line: Line, ctx: &RequestContext) -> Line {
@@ -133,7 +145,6 @@ impl Auditor {
     pub(super) fn decision(
         &self,
         ctx: &RequestContext,
-        method: Method,
         permission: &str,
         resource: impl FnOnce() -> String,
         error: Option<&RequestError>,
@@ -142,7 +153,7 @@ impl Auditor {
         let (class, message) =
             if error.is_some() { (Class::Denied, "denied") } else { (Class::Allowed, "allowed") };
         let Some(suppressed) = self.limit.pass(class, &ctx.principal) else { return };
-        line_of(ctx, ctx.principal.name(), method, message)
+        line_of(ctx, &ctx.principal, message)
             .text("permission", permission)
             .text("resource", &resource())
             .optional("code", error.map(|e| e.code().wire()))
@@ -151,17 +162,26 @@ impl Auditor {
     }
 
     pub(super) fn login(&self, ctx: &RequestContext, principal: &Principal) {
-        if ctx.listener == ListenerName::CONSOLE {
-            let (address, now) = (ctx.remote.map(|remote| remote.ip()), Instant::now());
-            let last = self.console.lock().replace((address, now));
-            if last.is_some_and(|(last, at)| last == address && now - at < CONSOLE_IDLE) {
-                return;
-            }
+        if ctx.listener == ListenerName::CONSOLE
+            && !self
+                .is_new_console_login((ctx.remote.map(|remote| remote.ip()), principal.credential().cloned()))
+        {
+            return;
         }
         let Some(suppressed) = self.limit.pass(Class::Login, principal) else { return };
-        line_of(ctx, principal.name(), principal.method(), "authenticated")
-            .number("suppressed", suppressed)
-            .log_thinned();
+        line_of(ctx, principal, "authenticated").number("suppressed", suppressed).log_thinned();
+    }
+
+    fn is_new_console_login(&self, login: ConsoleLogin) -> bool {
+        let (mut all, now) = (self.console.lock(), Instant::now());
+        if let Some(last) = all.get_mut(&login) {
+            return now - std::mem::replace(last, now) >= CONSOLE_IDLE;
+        }
+        all.retain(|_, last| now - *last < CONSOLE_IDLE);
+        if all.len() < MAX_CONSOLE_LOGINS {
+            all.insert(login, now);
+        }
+        true
     }
 
     /// `user` must exist. Any other name could be a password that was typed into the wrong field.
@@ -195,9 +215,12 @@ impl RequestContext {
     /// Who makes this request's changes.
     pub(crate) fn actor(&self) -> Actor {
         let is_own_work = self.client.is_none();
+        let credential = self.principal.credential();
         Actor {
             principal: self.principal.name().to_owned(),
             method: self.principal.method().as_str(),
+            credential: credential.map(|credential| credential.id.clone()),
+            person: credential.and_then(|credential| credential.person.clone()),
             listener: (!is_own_work).then_some(self.listener.0),
             remote: self.remote,
             operation: self.operation.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_auth::{AuthError, credential, jwt::Verifier};
+use tidemill_auth::{AuthError, jwt::Verifier};
 use tidemill_meta_client::MetaClient;
 use tidemill_runtime::{
     background::Background,
@@ -17,7 +17,7 @@ use tidemill_types::{
 };
 
 use super::{
-    ListenerName, RequestContext,
+    CredentialName, ListenerName, NamedUser, RequestContext,
     accounts::{Accounts, Key},
     administrator::{AdministratorKeys, stored_name},
     audit::Auditor,
@@ -41,8 +41,8 @@ pub(super) const ANONYMOUS: &str = "anonymous";
 pub enum Credentials<'a> {
     /// Nothing.
     None,
-    /// A generated token or a JWT.
-    Bearer(&'a str),
+    /// A generated token or a JWT, and the user that the client names.
+    Bearer(&'a str, NamedUser<'a>),
     /// A user's name and its password.
     Password {
         /// The name.
@@ -58,7 +58,7 @@ pub struct Access {
     internal_tls: Mode,
     pub(super) accounts: Accounts,
     pub(super) administrator_keys: Option<AdministratorKeys>,
-    verifier: Verifier,
+    pub(super) verifier: Verifier,
     anonymous: Principal,
     broker: Principal,
     operator: Principal,
@@ -177,11 +177,15 @@ impl Access {
         peer.is(Role::Broker) || (*peer == Peer::Plaintext && self.internal_tls != Mode::Required)
     }
 
-    /// The principal that another broker has authenticated. Check [`Self::is_broker`] first.
+    /// The principal that another broker has authenticated with `credential`. Check [`Self::is_broker`] first.
     ///
     /// # Errors
     /// `AUTHENTICATION_EXPIRED` if the user no longer exists.
-    pub fn forwarded<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Principal, RequestError>> {
+    pub fn forwarded<'a>(
+        &'a self,
+        name: &'a str,
+        credential: Option<CredentialName>,
+    ) -> BoxFuture<'a, Result<Principal, RequestError>> {
         Box::pin(async move {
             if self.mode == AuthMode::Off || name == SYSTEM {
                 return Ok(Principal::SYSTEM);
@@ -191,16 +195,12 @@ impl Access {
             {
                 return Ok(known.clone());
             }
-            if let Some(administrator) = self.accounts.cached(Key::BuiltIn(name)) {
-                return Ok(administrator.principal(Method::Forwarded, None));
-            }
+            let found = match self.accounts.cached(Key::BuiltIn(name)) {
+                None => self.accounts.find(Key::Name(stored_name(name))).await?,
+                administrator => administrator,
+            };
             let gone = || RequestError::new(ErrorCode::AuthenticationExpired, "the user no longer exists");
-            Ok(self
-                .accounts
-                .find(Key::Name(stored_name(name)))
-                .await?
-                .ok_or_else(gone)?
-                .principal(Method::Forwarded, None))
+            Ok(found.ok_or_else(gone)?.presented(credential.map(Arc::new)).principal(Method::Forwarded, None))
         })
     }
 
@@ -267,9 +267,9 @@ impl Access {
                 ));
             }
         };
-        let (identity, expires) = match (credentials, certificate) {
+        match (credentials, certificate) {
             (Credentials::None, None) => {
-                return Err(unauthenticated("this listener requires a token or a client certificate"));
+                Err(unauthenticated("this listener requires a token or a client certificate"))
             }
             (Credentials::None, Some(certificate)) => {
                 let identities = [
@@ -283,34 +283,15 @@ impl Access {
                         format!("no user has the identity {name} or {subject}"),
                     )
                 })?;
-                return Ok(found.principal(Method::Certificate, Some(certificate.expires)));
+                let credential = Arc::new(CredentialName::of_identity(&identities[0], None));
+                Ok(found
+                    .presented(Some(credential))
+                    .principal(Method::Certificate, Some(certificate.expires)))
             }
-            // A JWT has three parts, and a generated token has one.
-            (Credentials::Bearer(token), _) if token.contains('.') => {
-                let verified = Box::pin(self.verifier.verify(token)).await?;
-                (verified.identity, verified.expires)
-            }
-            (Credentials::Bearer(token), _) => {
-                let found = self.accounts.find(Key::TokenDigest(&credential::digest(token))).await?;
-                let found = found.ok_or_else(|| unauthenticated("the token is not valid or was revoked"))?;
-                return Ok(found.principal(Method::Token, None));
-            }
+            (Credentials::Bearer(token, named), _) => self.verify_bearer(token, named).await,
             (Credentials::Password { user, password }, _) => {
-                return Box::pin(self.verify_password(ctx, user, password)).await;
+                Box::pin(self.verify_password(ctx, user, password)).await
             }
-        };
-        let method = match identity {
-            Identity::ServiceAccount { .. } => Method::ServiceAccount,
-            Identity::Oidc { .. } => Method::Oidc,
-            Identity::Certificate { .. } | Identity::CertificateSubject { .. } => Method::Certificate,
-        };
-        let unbound =
-            || RequestError::new(ErrorCode::PermissionDenied, format!("no user has the identity {identity}"));
-        Ok(self
-            .accounts
-            .find(Key::Identity(&identity))
-            .await?
-            .ok_or_else(unbound)?
-            .principal(method, Some(expires)))
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The open connections of all listeners, with their users and the queues that they receive from.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     net::SocketAddr,
     sync::{
         Arc, OnceLock, Weak,
@@ -17,7 +17,10 @@ use tidemill_types::GroupName;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{ListenerName, RequestContext, channels::ManagedConnection};
+use super::{
+    CredentialName, ListenerName, RequestContext, channels::ManagedConnection,
+    recent_credentials::RecentCredentials,
+};
 
 /// How long a connection stays a queue's worker after its last receive. A worker may be busy with a message meanwhile.
 const WORKER_IDLE: Duration = Duration::from_secs(15 * 60);
@@ -46,7 +49,7 @@ pub(crate) struct Client {
     is_broker: AtomicBool,
     name: OnceLock<String>,
     managed: OnceLock<Weak<dyn ManagedConnection>>,
-    users: Mutex<BTreeSet<String>>,
+    users: Mutex<BTreeMap<String, RecentCredentials>>,
     receives: Mutex<BTreeMap<Worker, Receives>>,
     /// The last group for which it has committed offsets without being a member.
     committed_for: Mutex<Option<GroupName>>,
@@ -60,6 +63,7 @@ struct Worker {
     /// Tells a queue from an earlier one with its name.
     queue_id: u64,
     user: String,
+    credential: Option<CredentialName>,
 }
 
 #[derive(Debug)]
@@ -80,6 +84,9 @@ pub(crate) struct ClientReport {
     /// The client's own name. A broker's report carries it in a later field.
     #[serde(skip)]
     pub(crate) name: String,
+    /// It is in a later field too.
+    #[serde(skip)]
+    pub(crate) credential: Option<CredentialName>,
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -125,21 +132,23 @@ impl Clients {
     /// The connections that can be inspected and closed: all, or those that have authenticated as `owner`.
     pub(crate) fn managed(&self, owner: Option<&str>) -> Vec<Arc<dyn ManagedConnection>> {
         let mut clients = self.all();
-        clients.retain(|client| owner.is_none_or(|owner| client.users.lock().contains(owner)));
+        clients.retain(|client| owner.is_none_or(|owner| client.users.lock().contains_key(owner)));
         clients.iter().filter_map(|client| client.managed.get()?.upgrade()).collect()
     }
 
-    /// A row for each user of each connection, and one for each connection that has no user yet.
+    /// A row for each user and credential of each connection, and one for each connection that has no user yet.
     pub(crate) fn connections(&self) -> Vec<ClientReport> {
         let mut rows = Vec::new();
         for client in self.all() {
             let users = client.users.lock();
             if client.is_broker.load(Ordering::Relaxed) {
-                rows.push(client.report(BROKER, None));
+                rows.push(client.report(BROKER, None, None));
             } else if users.is_empty() {
-                rows.push(client.report("", None));
+                rows.push(client.report("", None, None));
             } else {
-                rows.extend(users.iter().map(|user| client.report(user, None)));
+                for (user, credentials) in &*users {
+                    rows.extend(credentials.in_use().map(|credential| client.report(user, credential, None)));
+                }
             }
         }
         rows
@@ -153,7 +162,11 @@ impl Clients {
             all.retain(|_, receives| receives.idle() < WORKER_IDLE);
             for (worker, receives) in &*all {
                 if worker.queue == *queue && worker.queue_id == queue_id {
-                    rows.push(client.report(&worker.user, Some(millis(receives.idle()))));
+                    rows.push(client.report(
+                        &worker.user,
+                        worker.credential.as_ref(),
+                        Some(millis(receives.idle())),
+                    ));
                 }
             }
         }
@@ -168,8 +181,13 @@ impl Receives {
 }
 
 impl Client {
-    pub(crate) fn add_user(&self, name: &str) {
-        self.users.lock().insert(name.to_owned());
+    /// Notes an authentication. Returns whether it is the first of that user with that credential.
+    pub(crate) fn add_user(&self, name: &str, credential: Option<&CredentialName>) -> bool {
+        let mut users = self.users.lock();
+        if let Some(credentials) = users.get_mut(name) {
+            return credentials.note(credential);
+        }
+        users.entry(name.to_owned()).or_default().note(credential)
     }
 
     pub(crate) fn set_managed(&self, connection: Weak<dyn ManagedConnection>) {
@@ -195,7 +213,7 @@ impl Client {
         self.opened
     }
 
-    fn report(&self, user: &str, idle_ms: Option<u64>) -> ClientReport {
+    fn report(&self, user: &str, credential: Option<&CredentialName>, idle_ms: Option<u64>) -> ClientReport {
         ClientReport {
             listener: self.listener.0.to_owned(),
             address: self.remote.map(|address| address.to_string()).unwrap_or_default(),
@@ -204,6 +222,7 @@ impl Client {
             age_ms: millis(self.opened.elapsed()),
             idle_ms,
             name: self.name.get().cloned().unwrap_or_default(),
+            credential: credential.cloned(),
         }
     }
 }
@@ -241,7 +260,8 @@ impl RequestContext {
 
     fn receiving(&self, queue: &GroupName, queue_id: u64, polls: bool) -> Receiving {
         let listed = self.client.clone().map(|client| {
-            let worker = Worker { queue: queue.clone(), queue_id, user: self.principal.name().to_owned() };
+            let (user, credential) = (self.principal.name().to_owned(), self.principal.credential().cloned());
+            let worker = Worker { queue: queue.clone(), queue_id, user, credential };
             let new = Receives { running: 0, last: Instant::now() };
             client.receives.lock().entry(worker.clone()).or_insert(new).running += 1;
             (client, worker)
@@ -322,7 +342,7 @@ mod tests {
         let (client, _) = connect(&clients);
         assert_eq!(users(), [""]);
         for name in ["bob", "alice", "bob"] {
-            client.add_user(name);
+            client.add_user(name, None);
         }
         assert_eq!(users(), ["alice", "bob"]);
         client.mark_as_broker();

@@ -74,27 +74,46 @@ pub(super) fn verifier(config: &BrokerConfig) -> Result<Verifier, ConfigError> {
         kubernetes,
         oidc_issuers: config.auth_oidc_issuers.clone(),
         oidc_audiences: oidc_audiences(config)?,
+        oidc_group_claims: oidc_group_claims(config)?,
         oidc_ca_file: config.auth_oidc_ca_file.as_ref().map(Into::into),
     };
     Verifier::new(&config).map_err(|e| ConfigError { key, why: e.to_string() })
 }
 
-/// The issuer and the audience of each item of `auth-oidc-audiences`. An issuer's URL has no fragment.
 fn oidc_audiences(config: &BrokerConfig) -> Result<Vec<(String, String)>, ConfigError> {
-    let refuse = |why: String| ConfigError { key: "auth-oidc-audiences", why };
+    by_issuer(config, &config.auth_oidc_audiences, "AUDIENCE")
+        .map_err(|why| ConfigError { key: "auth-oidc-audiences", why })
+}
+
+fn oidc_group_claims(config: &BrokerConfig) -> Result<Vec<(String, String)>, ConfigError> {
+    let refuse = |why: String| ConfigError { key: "auth-oidc-group-claims", why };
+    let pairs = by_issuer(config, &config.auth_oidc_group_claims, "POINTER").map_err(refuse)?;
+    for (index, (issuer, pointer)) in pairs.iter().enumerate() {
+        if !pointer.starts_with('/') || !pointer.split('~').skip(1).all(|rest| rest.starts_with(['0', '1'])) {
+            return Err(refuse(format!(
+                "{pointer:?}: expected a JSON Pointer such as /realm_access/roles, with ~1 for / and ~0 for ~ in a name"
+            )));
+        }
+        if pairs[..index].iter().any(|(earlier, _)| earlier == issuer) {
+            return Err(refuse(format!("the issuer {issuer:?} can have only one claim")));
+        }
+    }
+    Ok(pairs)
+}
+
+/// Splits items of the form `ISSUER#VALUE`. An issuer's URL has no fragment. Errors call the value `name`.
+fn by_issuer(config: &BrokerConfig, items: &[String], name: &str) -> Result<Vec<(String, String)>, String> {
     let max = crate::limits::MAX_NAME;
     let mut pairs = Vec::new();
-    for item in &config.auth_oidc_audiences {
-        let parts = item.split_once('#').filter(|(_, audience)| (1..=max).contains(&audience.len()));
-        let Some((issuer, audience)) = parts else {
-            return Err(refuse(format!(
-                "{item:?}: expected ISSUER#AUDIENCE, with an audience of 1 to {max} bytes"
-            )));
+    for item in items {
+        let parts = item.split_once('#').filter(|(_, value)| (1..=max).contains(&value.len()));
+        let Some((issuer, value)) = parts else {
+            return Err(format!("{item:?}: expected ISSUER#{name}, with 1 to {max} bytes after the #"));
         };
         if !config.auth_oidc_issuers.iter().any(|known| known == issuer) {
-            return Err(refuse(format!("the issuer {issuer:?} is not in auth-oidc-issuers")));
+            return Err(format!("the issuer {issuer:?} is not in auth-oidc-issuers"));
         }
-        pairs.push((issuer.to_owned(), audience.to_owned()));
+        pairs.push((issuer.to_owned(), value.to_owned()));
     }
     Ok(pairs)
 }
@@ -102,6 +121,22 @@ fn oidc_audiences(config: &BrokerConfig) -> Result<Vec<(String, String)>, Config
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_issuer_has_one_pointer_to_its_groups() {
+        let parse = |pointers: &[&str]| {
+            let config = BrokerConfig {
+                auth_oidc_issuers: vec!["https://id.test".to_owned()],
+                auth_oidc_group_claims: pointers.iter().map(|p| format!("https://id.test#{p}")).collect(),
+                ..BrokerConfig::default()
+            };
+            oidc_group_claims(&config).map_err(|error| error.why)
+        };
+        assert_eq!(parse(&["/a~1b/c"]).unwrap()[0].1, "/a~1b/c");
+        assert!(parse(&["roles"]).unwrap_err().contains("expected a JSON Pointer"));
+        assert!(parse(&["/a~b"]).unwrap_err().contains("expected a JSON Pointer"));
+        assert!(parse(&["/a", "/b"]).unwrap_err().contains("only one claim"));
+    }
 
     #[test]
     fn an_audience_belongs_to_a_configured_issuer() {

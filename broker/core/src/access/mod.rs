@@ -11,12 +11,14 @@ mod administrator;
 mod audit;
 mod authenticate;
 mod authorize;
+mod bearer;
 mod bill;
 mod binding;
 pub(crate) mod channels;
 mod clients;
 mod config;
 mod context;
+mod credential_name;
 mod declaration;
 mod declared_names;
 mod expressions;
@@ -32,6 +34,7 @@ mod producers;
 mod quota;
 mod rabbitmq;
 mod read_turn;
+mod recent_credentials;
 mod rehash;
 mod revocation;
 mod scram;
@@ -50,8 +53,10 @@ pub(crate) use self::{
 };
 pub use self::{
     authenticate::{Access, Credentials},
+    bearer::NamedUser,
     bill::Bill,
     context::{ListenerName, RequestContext, next_connection},
+    credential_name::CredentialName,
     declaration::Declaration,
     expressions::Expressions,
     pacing::{Patience, Pause},

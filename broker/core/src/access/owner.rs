@@ -106,9 +106,12 @@ impl Access {
     /// deleted. `owner` is the result of [`Self::owner_for`] when the work began.
     pub(crate) fn renew(&self, ctx: &RequestContext, owner: Option<&str>) -> Option<Principal> {
         match (owner.map(Owner::parse), &ctx.principal.0) {
-            (Some(Owner { user, id: Some(id), .. }), Kind::User(caller)) => {
-                Some(self.accounts.find_same(user, id)?.principal(caller.method, None))
-            }
+            (Some(Owner { user, id: Some(id), .. }), Kind::User(caller)) => Some(
+                self.accounts
+                    .find_same(user, id)?
+                    .presented(caller.credential.clone())
+                    .principal(caller.method, None),
+            ),
             _ => Some(ctx.principal.clone()),
         }
     }

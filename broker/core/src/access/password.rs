@@ -5,7 +5,7 @@ use tidemill_runtime::net::tls::Peer;
 use tokio::time::Instant;
 
 use super::{
-    Access, Credentials, ListenerName, Method, Principal, RequestContext,
+    Access, Credentials, ListenerName, Method, NamedUser, Principal, RequestContext,
     accounts::{Found, Key},
     authenticate::unauthenticated,
     logins::{REFUSAL_DELAY, Source},
@@ -18,7 +18,7 @@ impl<'a> Credentials<'a> {
     #[must_use]
     pub fn password_or_token(user: &'a str, password: &'a str) -> Self {
         if user.is_empty() || password::is_jwt(password) {
-            Self::Bearer(password)
+            Self::Bearer(password, NamedUser::Preferred(user))
         } else {
             Self::Password { user, password }
         }

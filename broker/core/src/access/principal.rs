@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{RequestContext, accounts::Account, audit::Auditor, bill::Bill};
+use super::{CredentialName, RequestContext, accounts::Account, audit::Auditor, bill::Bill};
 use crate::error::RequestError;
 
 /// The name of the broker itself.
@@ -51,6 +51,8 @@ pub(super) struct Trusted {
 pub(super) struct Caller {
     pub(super) account: Arc<Account>,
     pub(super) method: Method,
+    /// `None` if a broker of an earlier version has forwarded the request.
+    pub(super) credential: Option<Arc<CredentialName>>,
     pub(super) expires: Option<SystemTime>,
     /// Cancelled when the user is deleted, or loses a credential, an identity or a grant.
     pub(super) revoked: CancellationToken,
@@ -171,6 +173,12 @@ impl Principal {
         }
     }
 
+    /// What a user has authenticated with. Another broker passes it to [`super::Access::forwarded`].
+    #[must_use]
+    pub fn credential(&self) -> Option<&CredentialName> {
+        if let Kind::User(caller) = &self.0 { caller.credential.as_deref() } else { None }
+    }
+
     /// Writes a user's login to the audit log. `ctx` describes the client.
     pub(crate) fn audit_login(&self, ctx: &RequestContext) {
         if let Kind::User(caller) = &self.0 {
@@ -216,13 +224,13 @@ impl Principal {
         resource: impl FnOnce() -> String,
         error: Option<&RequestError>,
     ) {
-        let (auditor, method) = match &self.0 {
+        let auditor = match &self.0 {
             Kind::Unauthenticated | Kind::System => return,
-            Kind::Trusted(trusted) => (trusted.auditor.as_ref(), trusted.method),
-            Kind::User(caller) => (Some(&caller.account.auditor), caller.method),
+            Kind::Trusted(trusted) => trusted.auditor.as_ref(),
+            Kind::User(caller) => Some(&caller.account.auditor),
         };
         if let Some(auditor) = auditor {
-            auditor.decision(ctx, method, permission, resource, error);
+            auditor.decision(ctx, permission, resource, error);
         }
     }
 }

@@ -103,7 +103,7 @@ impl ScramExchange {
                 && let Some(signature) =
                     access.administrator_signature(self.hash, self.user.as_ref(), proof).await?
             {
-                return Ok((administrator.principal(Method::Scram, None), signature));
+                return Ok((administrator.proved(Proved::Token).principal(Method::Scram, None), signature));
             }
             let hash = self.hash;
             let is_chosen = |user: &Found| user.record.credential.chosen().any(|(of, _)| of == hash);

@@ -118,6 +118,10 @@ pub struct ClientConnection {
     pub user: String,
     /// Kafka's client ID or AMQP's connection name. Empty if there is none, or if the user is not shown.
     pub name: String,
+    /// What the client has authenticated with, such as `token:ID`. Empty if the user is not shown.
+    pub credential: String,
+    /// The name of the person in its OIDC token. Empty if there is none, or if the user is not shown.
+    pub person: String,
     /// Whether it uses TLS.
     pub tls: bool,
     /// How long it has been open.

@@ -19,7 +19,7 @@ impl Request<'_> {
         };
         let (scheme, rest) = value.to_str().ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
         if scheme.eq_ignore_ascii_case("bearer") {
-            return self.authenticate(Credentials::Bearer(rest.trim())).await;
+            return self.authenticate(Credentials::bearer(rest, headers)).await;
         }
         let decoded =
             BASE64_STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"));

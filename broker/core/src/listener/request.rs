@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{MessageMeter, Meter, Operation, QuotaPolicy, Session};
 use crate::{
-    access::{Bill, Credentials, Patience, Pause, Principal, Quota, RequestContext},
+    access::{Bill, CredentialName, Credentials, Patience, Pause, Principal, Quota, RequestContext},
     deadline::Deadline,
     error::RequestError,
 };
@@ -107,15 +107,15 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Applies what another broker says about the request: that it has forwarded it, and whom it has authenticated. Returns
-    /// `false` and changes nothing if the client is not a broker.
+    /// Applies what another broker says about the request: that it has forwarded it, and whom it has authenticated with what.
+    /// Returns `false` and changes nothing if the client is not a broker.
     ///
     /// # Errors
     /// `AUTHENTICATION_EXPIRED` if that user no longer exists.
     pub async fn trust_broker(
         &mut self,
         is_forwarded: bool,
-        user: Option<&str>,
+        user: Option<(&str, Option<CredentialName>)>,
     ) -> Result<bool, RequestError> {
         let access = self.session.access();
         if !access.is_broker(&self.session.info().peer) {
@@ -125,8 +125,8 @@ impl<'a> Request<'a> {
         if is_forwarded {
             self.session.client.mark_as_broker();
         }
-        if let Some(name) = user {
-            self.principal = access.forwarded(name).await?;
+        if let Some((name, credential)) = user {
+            self.principal = access.forwarded(name, credential).await?;
         }
         Ok(true)
     }

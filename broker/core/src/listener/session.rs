@@ -53,7 +53,7 @@ impl Session {
             (listener.slot.access().without_credentials(listener.name, &info.peer), Admission::default());
         let client = listener.slot.access().clients().open(listener.name, &info);
         if let Some(principal) = &open {
-            client.add_user(principal.name());
+            client.add_user(principal.name(), None);
             admission.grant();
         }
         let memory = Arc::new(SessionMemory::new(listener.slot.memory().clone()));
@@ -167,10 +167,11 @@ impl Session {
     /// # Errors
     /// `QUOTA_EXCEEDED` if the user has too many connections, or `UNAUTHENTICATED` if the connection belongs to another user.
     pub fn log_in(&self, ctx: &RequestContext, principal: &Principal) -> Result<(), RequestError> {
-        match self.listener.authentication {
+        let is_new_login = match self.listener.authentication {
             Authentication::PerConnection => {
                 self.bind(principal).map_err(|error| self.access().refuse(ctx, error))?;
                 self.login.send_replace(principal.clone());
+                true
             }
             Authentication::PerRequest { recount_after_expiry } => {
                 if let Some(at) = principal.certificate_expiry() {
@@ -180,16 +181,18 @@ impl Session {
                 let is_counted = users
                     .get(principal.name())
                     .is_some_and(|(earlier, _)| !recount_after_expiry || earlier.check_current().is_ok());
-                if is_counted {
-                    return Ok(());
+                if !is_counted {
+                    users.remove(principal.name());
+                    users.insert(principal.name().to_owned(), (principal.clone(), principal.connect()?));
                 }
-                users.remove(principal.name());
-                users.insert(principal.name().to_owned(), (principal.clone(), principal.connect()?));
+                !is_counted
             }
+        };
+        let is_new_credential = self.client.add_user(principal.name(), principal.credential());
+        if is_new_login || is_new_credential {
+            principal.audit_login(ctx);
+            self.admission.grant();
         }
-        principal.audit_login(ctx);
-        self.client.add_user(principal.name());
-        self.admission.grant();
         Ok(())
     }
 

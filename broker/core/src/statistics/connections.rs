@@ -9,23 +9,25 @@ use super::{
     report::Question,
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, permits, require_caller},
+    access::{CredentialName, Permission, RequestContext, Resource, permits, require_caller},
     api::{ClientConnection, ListPage, ListQuery},
     error::RequestError,
 };
 
-/// A connection in a broker's report and as a row, with its address, user and name.
-const CONNECTION_BYTES: usize = 1 << 10;
+/// A connection in a broker's report and as a row, with its address, user, credential and name.
+const CONNECTION_BYTES: usize = 3 << 9;
 
 impl Row for ClientConnection {
     const COLUMNS: &'static [&'static str] = &["user", "protocol", "address", "broker", "age"];
-    const SEARCHED: &'static [&'static str] = &["name"];
+    const SEARCHED: &'static [&'static str] = &["name", "credential", "person"];
 
     fn key(&self, column: &str) -> Key<'_> {
         match column {
             "protocol" => Key::Text(&self.protocol),
             "address" => Key::Text(&self.address),
             "name" => Key::Text(&self.name),
+            "credential" => Key::Text(&self.credential),
+            "person" => Key::Text(&self.person),
             "broker" => Key::Text(&self.broker),
             "age" => Key::count(Some(self.age_ms)),
             _ => Key::Text(&self.user),
@@ -98,7 +100,12 @@ fn select(
             let is_visible = sees_users || client.user == ctx.principal().name();
             if is_visible || others == OtherUsers::Unnamed {
                 let name = report.appended.client_names.get(index).filter(|_| is_visible);
+                let credential =
+                    if is_visible { report.credentials.get(index).cloned().flatten() } else { None };
+                let CredentialName { id, person } = credential.unwrap_or_default();
                 rows.push(ClientConnection {
+                    credential: id,
+                    person: person.unwrap_or_default(),
                     name: name.cloned().unwrap_or_default(),
                     broker: broker.clone(),
                     protocol: client.listener.clone(),
@@ -136,9 +143,12 @@ mod tests {
             age_ms: 0,
             idle_ms: None,
             name: String::new(),
+            credential: None,
         };
         let mut report = Report { clients: vec![client(own), client("zed")], ..Report::default() };
         report.appended.client_names = vec!["shop".into(), "billing".into()];
+        report.credentials =
+            vec![None, Some(CredentialName { id: "oidc:i#7".into(), person: Some("zoe".into()) })];
         let gathered = Gathered { reports: vec![("b".into(), report)], missing: Vec::new() };
         let query = ListQuery { search: search.into(), ..ListQuery::default() };
         let rows = select(&ctx, &query, &gathered, others).rows;
@@ -153,5 +163,9 @@ mod tests {
         assert!(users("read:queue:*", OtherUsers::Unnamed, "zed").await.is_empty());
         assert_eq!(users("describe:cluster", OtherUsers::LeftOut, "billing").await, ["zed"]);
         assert!(users("read:queue:*", OtherUsers::Unnamed, "billing").await.is_empty());
+        for search in ["oidc:i#7", "zoe"] {
+            assert_eq!(users("describe:cluster", OtherUsers::LeftOut, search).await, ["zed"]);
+            assert!(users("read:queue:*", OtherUsers::Unnamed, search).await.is_empty());
+        }
     }
 }

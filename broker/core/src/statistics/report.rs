@@ -15,7 +15,7 @@ use super::{
     usage::UsageReport,
 };
 use crate::{
-    access::{ClientReport, RequestContext, require_broker},
+    access::{ClientReport, CredentialName, RequestContext, require_broker},
     api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats, StuckApplication},
     availability::STATUS_TAG,
     deadline::Deadline,
@@ -60,8 +60,11 @@ pub(super) struct Report {
     /// The newest step first.
     pub(super) traffic: Vec<Sample>,
     pub(super) offload_backlog_bytes: u64,
-    #[serde(skip_serializing_if = "Appended::is_empty", deserialize_with = "Appended::or_empty")]
+    #[serde(skip_serializing_if = "Appended::is_empty", deserialize_with = "or_default")]
     pub(super) appended: Appended,
+    /// The credential of each of the clients. It is sent only after `appended`, and not by brokers up to version 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
+    pub(super) credentials: Vec<Option<CredentialName>>,
 }
 
 /// The end of a report. A broker of version 0.2 does not send it, and ignores it.
@@ -82,11 +85,14 @@ impl Appended {
             && self.recent_backlogs.is_empty()
             && self.partition_lags.is_empty()
     }
+}
 
-    /// The format has no field names, so a missing field shows only as a failure to read it.
-    fn or_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self::deserialize(deserializer).unwrap_or_default())
-    }
+/// The format has no field names, so a missing field shows only as a failure to read it.
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 declare_requests! {
@@ -182,6 +188,7 @@ impl Statistics {
         }
         report.appended.client_names =
             report.clients.iter_mut().map(|client| std::mem::take(&mut client.name)).collect();
+        report.credentials = report.clients.iter_mut().map(|client| client.credential.take()).collect();
         report
     }
 }

@@ -8,10 +8,11 @@ use std::{
     task::{Context, Poll},
 };
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION, request::Parts};
 use tidemill_broker_core::{
-    Credentials, RequestContext, RequestError,
+    CredentialName, Credentials, RequestContext, RequestError,
     listener::{self, Admitted, Affinity, MessageMeter, Operation, Session},
 };
 use tidemill_runtime::net::tls::Peer;
@@ -22,7 +23,7 @@ use tower::{Service, ServiceExt};
 
 use self::expiring::Expiring;
 use crate::{
-    context::{self, FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
+    context::{self, CREDENTIAL, FORWARDED, PERSON, PRINCIPAL, QUALIFIED_PRINCIPAL},
     lists::{Inspection, Shapes},
     policy,
     throttle::{ThrottledRequest, ThrottledResponse},
@@ -141,9 +142,10 @@ where
 async fn admit(pending: &mut listener::Request<'_>, head: &mut Parts) -> Result<Admitted, RequestError> {
     let session = pending.session();
     let user = head.headers.get(QUALIFIED_PRINCIPAL).or_else(|| head.headers.get(PRINCIPAL));
-    let user = user.map(|name| name.to_str().unwrap_or_default());
+    let user = user.map(|name| (name.to_str().unwrap_or_default(), forwarded_credential(&head.headers)));
+    let names_user = user.is_some();
     let is_broker = pending.trust_broker(head.headers.contains_key(FORWARDED), user).await?;
-    let is_known = session.is_open() || (is_broker && user.is_some());
+    let is_known = session.is_open() || (is_broker && names_user);
     if !is_broker {
         head.headers.remove(FORWARDED);
     }
@@ -157,11 +159,16 @@ async fn admit(pending: &mut listener::Request<'_>, head: &mut Parts) -> Result<
     pending.admit(0, context::deadline(&head.headers)).await
 }
 
+fn forwarded_credential(headers: &HeaderMap) -> Option<CredentialName> {
+    let text = |key: &str| String::from_utf8(BASE64_STANDARD.decode(headers.get(key)?).ok()?).ok();
+    Some(CredentialName { id: text(CREDENTIAL)?, person: text(PERSON) })
+}
+
 fn credentials(headers: &HeaderMap) -> Result<Credentials<'_>, RequestError> {
     let Some(value) = headers.get(AUTHORIZATION) else { return Ok(Credentials::None) };
     match value.to_str().ok().and_then(|text| text.split_once(' ')) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
-            Ok(Credentials::Bearer(token.trim()))
+            Ok(Credentials::bearer(token, headers))
         }
         _ => Err(RequestError::new(
             ErrorCode::Unauthenticated,

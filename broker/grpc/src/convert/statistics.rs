@@ -119,6 +119,8 @@ pub(crate) fn connections(page: ListPage<ClientConnection>) -> v1::ListConnectio
         age_ms: c.age_ms,
         idle_ms: c.idle_ms,
         name: c.name,
+        credential: c.credential,
+        person: c.person,
     });
     v1::ListConnectionsResponse { connections: connections.collect(), summary: Some(summary) }
 }

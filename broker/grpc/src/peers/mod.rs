@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use tidemill_broker_core::{Probe, RequestContext, RequestError};
 use tidemill_types::ErrorCode;
 use tonic::{
@@ -18,7 +19,7 @@ use tonic::{
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use crate::{
-    context::{FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
+    context::{CREDENTIAL, FORWARDED, PERSON, PRINCIPAL, QUALIFIED_PRINCIPAL},
     convert::error,
     relay::{RELAY_TO, RELAYED},
     routes::{Channels, Route, Routes, unreachable},
@@ -70,6 +71,13 @@ impl GrpcPeers {
         metadata.insert(PRINCIPAL, ctx.principal().name().parse().map_err(|e| unreachable(address, e))?);
         if let Some(name) = ctx.principal().qualified_name() {
             metadata.insert(QUALIFIED_PRINCIPAL, MetadataValue::from_static(name));
+        }
+        if let Some(credential) = ctx.principal().credential() {
+            let person = credential.person.as_ref().map(|person| (PERSON, person));
+            for (key, text) in std::iter::once((CREDENTIAL, &credential.id)).chain(person) {
+                metadata
+                    .insert(key, BASE64_STANDARD.encode(text).parse().map_err(|e| unreachable(address, e))?);
+            }
         }
         if let Some(cluster) = self.cluster.get() {
             metadata.insert(tidemill_proto::CLUSTER_ID, cluster.clone());

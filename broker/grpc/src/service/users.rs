@@ -32,7 +32,13 @@ pub(crate) struct UsersService(pub(crate) BrokerSlot);
 impl Users for UsersService {
     async fn apply_user(&self, request: Request<v1::ApplyUserRequest>) -> Reply<v1::ApplyUserResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
+            let current_token = tidemill_types::user::Secret(r.current_token);
+            let has_token = !current_token.0.is_empty();
             let action = match v1::CredentialAction::try_from(r.credential) {
+                Ok(v1::CredentialAction::Generate | v1::CredentialAction::Remove) if has_token => {
+                    let allowed = "empty unless credential is CREDENTIAL_ACTION_UNSPECIFIED";
+                    return Err(RequestError::invalid("current_token", "(hidden)", allowed));
+                }
                 Ok(v1::CredentialAction::Generate) if r.keep_previous_ms > 0 => {
                     let keep_id = Some(r.keep_credential_id.as_str()).filter(|id| !id.is_empty());
                     CredentialAction::Rotate { keep_ms: r.keep_previous_ms, keep_id }
@@ -47,6 +53,9 @@ impl Users for UsersService {
                         0,
                         "more than 0 with keep_credential_id",
                     ));
+                }
+                Ok(v1::CredentialAction::Unspecified) if has_token => {
+                    CredentialAction::Complete(&current_token)
                 }
                 Ok(v1::CredentialAction::Unspecified) => CredentialAction::Keep,
                 Ok(v1::CredentialAction::Generate) => CredentialAction::Generate,
@@ -207,7 +216,7 @@ fn grants(texts: &[String]) -> Result<Vec<Grant>, RequestError> {
 fn spec(user: v1::User) -> Result<UserSpec, RequestError> {
     RequestError::check_count("identities", user.identities.len(), 0, MAX_IDENTITIES)?;
     let identity = |(i, identity)| {
-        let allowed = "a service_account as NAMESPACE/NAME, an oidc subject or a certificate's common name";
+        let allowed = "a service_account as NAMESPACE/NAME, oidc with either a subject or a group, or a certificate's common name";
         users::identity(identity).ok_or_else(|| RequestError::missing(&format!("identities[{i}]"), allowed))
     };
     let grants = grants(&user.grants)?;
@@ -224,6 +233,7 @@ fn info(user: v1::User) -> Result<UserInfo, RequestError> {
     Ok(UserInfo {
         credential_id: optional(user.credential_id.clone()),
         password_id: optional(user.password_id.clone()),
+        lacks_sqs_key: user.lacks_sqs_secret_key,
         previous_credential: None,
         has_imported_hash: false,
         rabbitmq: None,
@@ -232,7 +242,7 @@ fn info(user: v1::User) -> Result<UserInfo, RequestError> {
 }
 
 fn user(
-    UserInfo { spec, credential_id, previous_credential, password_id, rabbitmq, .. }: UserInfo,
+    UserInfo { spec, credential_id, lacks_sqs_key, previous_credential, password_id, rabbitmq, .. }: UserInfo,
 ) -> v1::User {
     let (previous_credential_id, previous_credential_expires_ms) = previous_credential.unwrap_or_default();
     v1::User {
@@ -246,5 +256,6 @@ fn user(
         rabbitmq_permissions: rabbitmq.map(|access| access.lines()).unwrap_or_default(),
         previous_credential_id,
         previous_credential_expires_ms,
+        lacks_sqs_secret_key: lacks_sqs_key,
     }
 }

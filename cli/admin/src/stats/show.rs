@@ -168,21 +168,24 @@ fn connection(c: &v1::ClientConnection) -> Row {
         elapsed(c.age_ms),
     ];
     columns.extend(c.idle_ms.map(elapsed));
-    columns.push(if c.name.is_empty() { UNKNOWN.to_owned() } else { c.name.clone() });
+    for text in [&c.name, &c.person, &c.credential] {
+        columns.push(if text.is_empty() { UNKNOWN.to_owned() } else { text.clone() });
+    }
     let value = json!({
         "user": c.user, "protocol": c.protocol, "address": c.address, "tls": c.tls, "broker": c.broker,
-        "ageMs": c.age_ms, "idleMs": c.idle_ms, "name": c.name,
+        "ageMs": c.age_ms, "idleMs": c.idle_ms, "name": c.name, "person": c.person, "credential": c.credential,
     });
     row(&c.address, columns, value)
 }
 
 pub(super) fn connections(page: &PageArgs, list: &v1::ListConnectionsResponse) -> Result<(), CliError> {
-    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "NAME"];
+    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "NAME", "PERSON", "CREDENTIAL"];
     print(page, &heads, list.connections.iter().map(connection).collect(), list.summary.as_ref())
 }
 
 pub(super) fn workers(page: &PageArgs, list: &v1::ListConnectionsResponse) -> Result<(), CliError> {
-    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "IDLE", "NAME"];
+    let heads =
+        ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "IDLE", "NAME", "PERSON", "CREDENTIAL"];
     print(page, &heads, list.connections.iter().map(connection).collect(), list.summary.as_ref())
 }
 

@@ -27,6 +27,9 @@ pub struct Additions {
     /// Let a subject of an OIDC issuer authenticate as this user. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
     oidc: Vec<Kind>,
+    /// Let the members of an OIDC issuer's group authenticate as this user. They share its quotas. Repeatable. [default: none]
+    #[arg(long, value_name = "ISSUER#GROUP", value_parser = oidc_group)]
+    oidc_group: Vec<Kind>,
     /// Let client certificates with this common name authenticate as this user. subject:CN=app,O=shop requires that
     /// whole subject. Repeatable. [default: none]
     #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
@@ -57,6 +60,9 @@ pub struct Removals {
     /// Remove a subject of an OIDC issuer. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
     remove_oidc: Vec<Kind>,
+    /// Remove a group of an OIDC issuer. Repeatable. [default: none]
+    #[arg(long, value_name = "ISSUER#GROUP", value_parser = oidc_group)]
+    remove_oidc_group: Vec<Kind>,
     /// Remove a certificate's common name or subject. Repeatable. [default: none]
     #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
     remove_certificate: Vec<Kind>,
@@ -113,13 +119,22 @@ fn service_account(text: &str) -> Result<Kind, String> {
 }
 
 /// An issuer's URL has no fragment, so the first `#` ends it.
+fn of_issuer(text: &str) -> Option<(String, String)> {
+    let (issuer, name) =
+        text.split_once('#').filter(|(issuer, name)| !issuer.is_empty() && !name.is_empty())?;
+    Some((issuer.to_owned(), name.to_owned()))
+}
+
 fn oidc(text: &str) -> Result<Kind, String> {
-    match text.split_once('#') {
-        Some((issuer, subject)) if !issuer.is_empty() && !subject.is_empty() => {
-            Ok(Kind::Oidc(v1::OidcSubject { issuer: issuer.to_owned(), subject: subject.to_owned() }))
-        }
-        _ => Err("expected ISSUER#SUBJECT, such as https://login.example.com#alice".to_owned()),
-    }
+    let (issuer, subject) =
+        of_issuer(text).ok_or("expected ISSUER#SUBJECT, such as https://login.example.com#alice")?;
+    Ok(Kind::Oidc(v1::OidcSubject { issuer, subject, group: String::new() }))
+}
+
+fn oidc_group(text: &str) -> Result<Kind, String> {
+    let (issuer, group) =
+        of_issuer(text).ok_or("expected ISSUER#GROUP, such as https://login.example.com#shop")?;
+    Ok(Kind::Oidc(v1::OidcSubject { issuer, subject: String::new(), group }))
 }
 
 fn certificate(text: &str) -> Result<Kind, String> {
@@ -168,7 +183,8 @@ impl Additions {
         output::warn(self.oidc.iter().chain(&self.certificate).filter_map(joined_identities));
         user.grants
             .extend(self.allow.iter().chain(&self.deny).flat_map(|grants| &grants.0).map(Grant::to_string));
-        let identities = [self.service_account, self.oidc, self.certificate].into_iter().flatten();
+        let identities =
+            [self.service_account, self.oidc, self.oidc_group, self.certificate].into_iter().flatten();
         user.identities.extend(identities.map(|kind| v1::UserIdentity { kind: Some(kind) }));
         let quotas = user.quotas.get_or_insert_default();
         quotas.bytes_in_per_second = self.quota_bytes_in.unwrap_or(quotas.bytes_in_per_second);
@@ -193,7 +209,12 @@ impl Removals {
             }
             user.grants.retain(|grant| !texts.contains(grant));
         }
-        let kinds = [&self.remove_service_account, &self.remove_oidc, &self.remove_certificate];
+        let kinds = [
+            &self.remove_service_account,
+            &self.remove_oidc,
+            &self.remove_oidc_group,
+            &self.remove_certificate,
+        ];
         for kind in kinds.into_iter().flatten() {
             let identity = v1::UserIdentity { kind: Some(kind.clone()) };
             if !before.identities.contains(&identity) {

@@ -96,9 +96,12 @@ fn description(user: &v1::User) -> String {
         let text = format!("{}, valid until {}", user.previous_credential_id, progress::time(ms));
         field("Previous token", &[text])
     });
+    let advice = "omitted from a backup; rotate the token before using SQS";
+    let missing = user.lacks_sqs_secret_key.then(|| field("SQS secret key", &[advice.to_owned()]));
     let text = field("Name", std::slice::from_ref(&user.name))
         + &field("Identities", &identities(user))
         + &previous.unwrap_or_default()
+        + &missing.unwrap_or_default()
         + &field("Grants", &user.grants)
         + &field("Quotas", &quotas(user.quotas));
     let text = if user.rabbitmq_permissions.is_empty() {
@@ -138,6 +141,9 @@ fn identities(user: &v1::User) -> Vec<String> {
 pub(crate) fn identity(identity: &v1::UserIdentity) -> String {
     match &identity.kind {
         Some(Kind::ServiceAccount(name)) => format!("service-account:{name}"),
+        Some(Kind::Oidc(oidc)) if !oidc.group.is_empty() => {
+            format!("oidc-group:{}#{}", oidc.issuer, oidc.group)
+        }
         Some(Kind::Oidc(oidc)) => format!("oidc:{}#{}", oidc.issuer, oidc.subject),
         Some(Kind::Certificate(name)) => format!("certificate:{name}"),
         None => "unknown".to_owned(),
@@ -169,6 +175,9 @@ fn quotas_document(quotas: Option<v1::UserQuotas>) -> Value {
 fn document(user: &v1::User) -> Value {
     let identity = |identity: &v1::UserIdentity| match &identity.kind {
         Some(Kind::ServiceAccount(name)) => json!({ "serviceAccount": name }),
+        Some(Kind::Oidc(oidc)) if !oidc.group.is_empty() => {
+            json!({ "oidcGroup": { "issuer": oidc.issuer, "group": oidc.group } })
+        }
         Some(Kind::Oidc(oidc)) => json!({ "oidc": { "issuer": oidc.issuer, "subject": oidc.subject } }),
         Some(Kind::Certificate(name)) => json!({ "certificate": name }),
         None => json!({}),
@@ -179,6 +188,7 @@ fn document(user: &v1::User) -> Value {
         "credentialId": Some(&user.credential_id).filter(|id| !id.is_empty()),
         "previousCredentialId": Some(&user.previous_credential_id).filter(|id| !id.is_empty()),
         "previousCredentialExpiresMs": previous_expiry(user),
+        "lacksSqsSecretKey": user.lacks_sqs_secret_key,
         "passwordId": Some(&user.password_id).filter(|id| !id.is_empty()),
         "grants": user.grants,
         "rabbitmqPermissions": user.rabbitmq_permissions,

@@ -2,6 +2,7 @@
 //!
 //! Keys come only from configured addresses. A token selects one of the configured issuers and never names an address.
 
+mod groups;
 mod issuer;
 mod keys;
 mod source;
@@ -16,16 +17,17 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use quick_cache::sync::Cache;
+use quick_cache::{Weighter, sync::Cache};
 use tidemill_types::user::Identity;
 
+pub use self::groups::Groups;
 use self::{issuer::Issuer, keys::KeySet, source::Source, token::Token};
 use crate::{
     AuthError, credential,
     http::{quoted, read_authorities},
 };
 
-/// How many verified tokens are remembered.
+/// How many verified tokens are remembered, if they have few groups.
 const CACHED_TOKENS: usize = 10_000;
 /// After a fetch, tokens with unknown keys or issuer names cause no other fetch from that issuer for this long.
 const COOLDOWN: Duration = Duration::from_secs(5);
@@ -42,6 +44,8 @@ pub struct VerifierConfig {
     /// Pairs of an OIDC issuer and an audience. An issuer's audiences replace `audience`, and a token without `aud` may have one of
     /// them in `client_id`.
     pub oidc_audiences: Vec<(String, String)>,
+    /// Pairs of an OIDC issuer and a JSON Pointer to the claim with its groups, if that is not `/groups`.
+    pub oidc_group_claims: Vec<(String, String)>,
     /// CA certificates that are trusted for the OIDC issuers in addition to the system's.
     pub oidc_ca_file: Option<PathBuf>,
 }
@@ -60,6 +64,10 @@ pub struct KubernetesIssuer {
 pub struct Verified {
     /// Whom the issuer vouches for.
     pub identity: Identity,
+    /// The groups in an OIDC token.
+    pub groups: Groups,
+    /// The name of the person in an OIDC token. People can often change it, so it is only for display.
+    pub person: Option<String>,
     /// When the token stops being valid.
     pub expires: SystemTime,
 }
@@ -70,8 +78,19 @@ pub struct Verifier {
     kubernetes: Option<Arc<Issuer>>,
     oidc: Vec<(String, Arc<Issuer>)>,
     oidc_audiences: Vec<(String, String)>,
+    oidc_group_claims: Vec<(String, String)>,
     /// By the token's digest, with the keys that verified it.
-    verified: Cache<[u8; 32], (Verified, Arc<KeySet>)>,
+    verified: Cache<[u8; 32], (Verified, Arc<KeySet>), ByGroups>,
+}
+
+/// Counts every few groups as another token, so that large tokens cannot multiply the cache's memory.
+#[derive(Clone)]
+struct ByGroups;
+
+impl Weighter<[u8; 32], (Verified, Arc<KeySet>)> for ByGroups {
+    fn weight(&self, _: &[u8; 32], (verified, _): &(Verified, Arc<KeySet>)) -> u64 {
+        1 + verified.groups.as_ref().map_or(0, |groups| groups.len() as u64 / 16)
+    }
 }
 
 impl fmt::Debug for Verifier {
@@ -101,12 +120,14 @@ impl Verifier {
         let oidc = config.oidc_issuers.iter().map(|name| {
             Source::oidc(name, config.oidc_ca_file.clone()).map(|source| (name.clone(), issuer(source)))
         });
+        let cached = if has_issuers { CACHED_TOKENS } else { 1 };
         Ok(Self {
             audience: config.audience.clone(),
             kubernetes: config.kubernetes.as_ref().map(Source::kubernetes).transpose()?.map(issuer),
             oidc: oidc.collect::<Result<_, _>>()?,
             oidc_audiences: config.oidc_audiences.clone(),
-            verified: Cache::new(if has_issuers { CACHED_TOKENS } else { 1 }),
+            oidc_group_claims: config.oidc_group_claims.clone(),
+            verified: Cache::with_weighter(cached, cached as u64, ByGroups),
         })
     }
 
@@ -139,10 +160,21 @@ impl Verifier {
         } else {
             token.check_audience_or_client(&own)?;
         }
-        let identity = if oidc.is_some() { token.oidc_subject() } else { token.service_account() }?;
-        let verified = Verified { identity, expires };
+        let verified = if oidc.is_some() {
+            let groups = token.groups(self.group_claim(token.issuer()));
+            Verified { identity: token.oidc_subject()?, groups, person: token.person(), expires }
+        } else {
+            Verified { identity: token.service_account()?, groups: Ok(Arc::default()), person: None, expires }
+        };
         self.verified.insert(digest, (verified.clone(), keys));
         Ok(verified)
+    }
+
+    /// The JSON Pointer to the groups in the tokens of an OIDC issuer.
+    #[must_use]
+    pub fn group_claim(&self, issuer: &str) -> &str {
+        let own = self.oidc_group_claims.iter().find(|(name, _)| name == issuer);
+        own.map_or(groups::DEFAULT_CLAIM, |(_, pointer)| pointer.as_str())
     }
 
     /// Fetches every issuer's keys now and then every few minutes, and retries failures sooner. It never returns.

@@ -4,10 +4,13 @@ use std::time::{Duration, SystemTime};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use serde_json::{Map, Value};
-use tidemill_types::user::Identity;
+use serde_json::Value;
+use tidemill_types::user::{Identity, MAX_TEXT};
 
-use super::quoted;
+use super::{
+    groups::{self, Groups},
+    quoted,
+};
 use crate::AuthError::{self, Rejected};
 
 const MAX_BYTES: usize = 16 * 1024;
@@ -15,6 +18,8 @@ const MAX_BYTES: usize = 16 * 1024;
 const NOT_BEFORE_LEEWAY: Duration = Duration::from_secs(60);
 /// The start of the year 9999, in seconds. Later times are treated as this one, so that arithmetic on them cannot overflow.
 const LATEST: f64 = 253_370_764_800.0;
+/// The claims in which issuers put a person's name. Most subjects are random IDs.
+const NAME_CLAIMS: [&str; 3] = ["preferred_username", "email", "upn"];
 
 /// A token whose form is valid. Nothing in it is trusted before its signature is checked.
 pub(super) struct Token<'a> {
@@ -24,7 +29,8 @@ pub(super) struct Token<'a> {
     pub(super) message: &'a str,
     pub(super) signature: &'a str,
     issuer: String,
-    claims: Map<String, Value>,
+    /// An object.
+    claims: Value,
 }
 
 pub(super) fn check_size(token: &str) -> Result<(), AuthError> {
@@ -51,13 +57,12 @@ impl<'a> Token<'a> {
                 quoted(name)
             ))
         })?;
-        if header.contains_key("crit") {
+        if header.get("crit").is_some() {
             return Err(Rejected(
                 "the token has critical extensions (crit), which are not supported".to_owned(),
             ));
         }
-        let key_id =
-            header.contains_key("kid").then(|| string(&header, "kid")).transpose()?.map(str::to_owned);
+        let key_id = header.get("kid").map(|_| string(&header, "kid")).transpose()?.map(str::to_owned);
         let issuer = string(&claims, "iss")?.to_owned();
         Ok(Self { algorithm, key_id, message, signature, issuer, claims })
     }
@@ -76,7 +81,7 @@ impl<'a> Token<'a> {
         if expires <= now {
             return Err(Rejected(format!("the token expired at {}", timestamp(expires))));
         }
-        if self.claims.contains_key("nbf") {
+        if self.claims.get("nbf").is_some() {
             let start = self.time("nbf")?;
             if start > now + NOT_BEFORE_LEEWAY {
                 return Err(Rejected(format!("the token is not valid before {}", timestamp(start))));
@@ -109,7 +114,7 @@ impl<'a> Token<'a> {
     /// Requires one of `expected` in `aud`, or in `client_id` if there is no `aud`, as in Amazon Cognito's access tokens.
     pub(super) fn check_audience_or_client(&self, expected: &[&str]) -> Result<(), AuthError> {
         let client = self.claims.get("client_id").and_then(Value::as_str);
-        match client.filter(|_| !self.claims.contains_key("aud")) {
+        match client.filter(|_| self.claims.get("aud").is_none()) {
             None => self.check_audience(expected),
             Some(client) if expected.contains(&client) => Ok(()),
             Some(client) => Err(Rejected(format!(
@@ -123,6 +128,17 @@ impl<'a> Token<'a> {
     pub(super) fn oidc_subject(&self) -> Result<Identity, AuthError> {
         let subject = string(&self.claims, "sub")?.to_owned();
         checked(Identity::Oidc { issuer: self.issuer.clone(), subject })
+    }
+
+    pub(super) fn groups(&self, pointer: &str) -> Groups {
+        groups::read(&self.claims, &self.issuer, pointer)
+    }
+
+    /// The first of [`NAME_CLAIMS`] that it has, cut to the length of a subject.
+    pub(super) fn person(&self) -> Option<String> {
+        let mut names = NAME_CLAIMS.iter().filter_map(|claim| self.claims.get(claim)?.as_str());
+        let name = names.find(|name| !name.is_empty())?;
+        Some(name[..name.floor_char_boundary(MAX_TEXT)].to_owned())
     }
 
     pub(super) fn service_account(&self) -> Result<Identity, AuthError> {
@@ -145,11 +161,11 @@ impl<'a> Token<'a> {
     }
 }
 
-fn object(part: &str) -> Option<Map<String, Value>> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+fn object(part: &str) -> Option<Value> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok().filter(Value::is_object)
 }
 
-fn string<'m>(fields: &'m Map<String, Value>, name: &str) -> Result<&'m str, AuthError> {
+fn string<'m>(fields: &'m Value, name: &str) -> Result<&'m str, AuthError> {
     let text = fields.get(name).and_then(Value::as_str);
     text.ok_or_else(|| Rejected(format!("the token needs a string in {name:?}")))
 }

@@ -95,6 +95,10 @@ pub struct Oidc {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 64)))]
     pub audiences: Vec<OidcAudience>,
+    /// Where an issuer's tokens list their groups. Defaults to /groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 8)))]
+    pub group_claims: Vec<OidcGroupClaim>,
     /// CA certificates of the issuers' HTTPS servers. Defaults to the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<CaRef>,
@@ -111,6 +115,19 @@ pub struct OidcAudience {
     /// A value of the `aud` claim, or of `client_id` in tokens without `aud`. It must not contain a comma.
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[!-+.-~-]+$"), length(min = 1, max = 249)))]
     pub audience: String,
+}
+
+/// The claim with the groups of one issuer's tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct OidcGroupClaim {
+    /// One of `issuers`.
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 512)))]
+    pub issuer: String,
+    /// A JSON Pointer without commas, such as `/realm_access/roles`.
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^/([!-+.-}-]|~[01])+$"), length(max = 249)))]
+    pub claim: String,
 }
 
 /// PEM certificates in a ConfigMap in the Cluster's namespace.

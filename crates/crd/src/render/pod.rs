@@ -18,7 +18,7 @@ use crate::{
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-pub(crate) const RESERVED: [&str; 42] = [
+pub(crate) const RESERVED: [&str; 43] = [
     "listen",
     "advertise",
     "name",
@@ -60,6 +60,7 @@ pub(crate) const RESERVED: [&str; 42] = [
     "auth-kubernetes-dir",
     "auth-oidc-issuers",
     "auth-oidc-audiences",
+    "auth-oidc-group-claims",
     "auth-oidc-ca-file",
 ];
 

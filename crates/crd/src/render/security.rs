@@ -97,6 +97,11 @@ impl Additions {
                     oidc.audiences.iter().map(|a| format!("{}#{}", a.issuer, a.audience)).collect();
                 self.flags.push(("auth-oidc-audiences", items.join(",")));
             }
+            if !oidc.group_claims.is_empty() {
+                let items: Vec<String> =
+                    oidc.group_claims.iter().map(|c| format!("{}#{}", c.issuer, c.claim)).collect();
+                self.flags.push(("auth-oidc-group-claims", items.join(",")));
+            }
             self.mount_ca("oidc-ca", "auth-oidc-ca-file", oidc.ca.as_ref());
         }
         self.mount_ca("client-ca", "tls-client-ca-file", security.client_ca.as_ref());

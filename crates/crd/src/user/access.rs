@@ -120,6 +120,7 @@ fn identities(user: &User, problems: &mut Problems) -> Vec<Identity> {
     let namespace = user.own_namespace().to_owned();
     let account = spec.service_account_name.clone().map(|name| Identity::ServiceAccount { namespace, name });
     let oidc = spec.oidc.clone().map(|o| Identity::Oidc { issuer: o.issuer, subject: o.subject });
+    let group = spec.oidc_group.clone().map(|o| Identity::OidcGroup { issuer: o.issuer, group: o.group });
     let certificate =
         spec.certificate_common_name.clone().map(|common_name| Identity::Certificate { common_name });
     let subject = spec.certificate_subject.clone().map(|subject| Identity::CertificateSubject { subject });
@@ -127,6 +128,7 @@ fn identities(user: &User, problems: &mut Problems) -> Vec<Identity> {
     for (field, identity) in [
         ("serviceAccountName", account),
         ("oidc", oidc),
+        ("oidcGroup", group),
         ("certificateCommonName", certificate),
         ("certificateSubject", subject),
     ] {

@@ -11,7 +11,7 @@ mod tests;
 
 pub use access::{Access, Allowed, check_name, decide};
 pub use password::{PasswordRef, PasswordStatus};
-pub use spec::{OidcSubject, User, UserSpec};
+pub use spec::{OidcGroup, OidcSubject, User, UserSpec};
 pub use status::{CredentialStatus, UserStatus};
 
 /// Annotation of a User. Each new value replaces the generated credential.

@@ -88,6 +88,10 @@ pub struct UserSpec {
     /// An OpenID Connect subject whose tokens authenticate as this user. Allowed only in the Cluster's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcSubject>,
+    /// A group of an OpenID Connect issuer whose members authenticate as this user, and share its quotas. Allowed only in the
+    /// Cluster's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oidc_group: Option<OidcGroup>,
     /// Common name of the client certificates that authenticate as this user. Allowed only in the Cluster's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
@@ -122,6 +126,19 @@ pub struct OidcSubject {
     /// The `sub` claim.
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub subject: String,
+}
+
+/// A group of an OpenID Connect issuer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct OidcGroup {
+    /// The `iss` claim. The Cluster must list it in `spec.security.oidc.issuers`.
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
+    pub issuer: String,
+    /// The group, exactly as in the tokens' groups claim.
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
+    pub group: String,
 }
 
 impl User {
@@ -169,6 +186,7 @@ impl User {
         }
         let has_identity = spec.service_account_name.is_some()
             || spec.oidc.is_some()
+            || spec.oidc_group.is_some()
             || spec.password.is_some()
             || spec.certificate_subject.is_some()
             || spec.certificate_common_name.is_some();

@@ -107,6 +107,17 @@ fn too_many_grants_give_none() {
 }
 
 #[test]
+fn a_group_replaces_the_secret_and_is_allowed_only_beside_the_cluster() {
+    let spec = json!({"oidcGroup": {"issuer": "https://i", "group": "shop"}});
+    let own = user("data", spec.clone());
+    let group = Identity::OidcGroup { issuer: "https://i".into(), group: "shop".into() };
+    assert_eq!(allowed(&own, &Security::default()).identities, [group]);
+    assert_eq!(own.secret_name(), None);
+    let got = allowed(&user("shop", spec), &security(&[], &Value::Null));
+    assert!(got.identities.is_empty() && problem(&got).1.contains("spec.oidcGroup is"), "{got:?}");
+}
+
+#[test]
 fn another_namespace_can_name_only_its_own_service_accounts() {
     let oidc = json!({"issuer": "https://i", "subject": "s"});
     let spec = json!({"serviceAccountName": "web", "certificateCommonName": "ops", "oidc": oidc});

@@ -70,6 +70,7 @@ fn examples_are_what_the_types_say() {
         ("mirroring", 5),
         ("schemas", 4),
         ("users", 4),
+        ("single-sign-on/kubernetes", 3),
         ("kustomize/base", 2),
     ] {
         let files = std::fs::read_dir(examples.join(folder)).unwrap();

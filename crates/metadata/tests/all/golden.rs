@@ -696,6 +696,10 @@ fn recoveries(s: &mut Samples) {
     let takeover = tidemill_types::restore::Takeover { token: 1 << 40, is_complete: true };
     s.command("/takeover", Command::Restore(RestoreCommand::RecordTakeover(takeover)));
     s.command("/move", Command::Restore(RestoreCommand::RecordMove { token: 1 << 40 }));
+    let (id, keys) =
+        (tidemill_types::restore::ImportId::of(b"ab"), tidemill_types::user::Secret(vec![[9; 16]]));
+    let scope = tidemill_types::restore::ImportScope::Data;
+    s.command("/keys", Command::Restore(RestoreCommand::FinishWithKeys { id, scope, keys }));
     let mut drill = recovery::state_with_lost_ledger();
     drill.mark_drill();
     let (queues, gaps) = (recovery::state_with_queue_records(), recovery::state_with_lost_ledger());
@@ -767,7 +771,7 @@ fn protection(s: &mut Samples) {
 
 /// A user with what feature level 12 adds: passwords and narrow grants. Also one with a previous token, of level 18.
 fn passwords(s: &mut Samples) {
-    use tidemill_types::user::{Grant, ScramHash, ScramKeys};
+    use tidemill_types::user::{Grant, Identity, ScramHash, ScramKeys, UserRecord};
     let mut user = users::full();
     for hash in ScramHash::ALL {
         let (stored_key, server_key) = (vec![2; hash.output_bytes()], vec![3; hash.output_bytes()]);
@@ -792,6 +796,9 @@ fn passwords(s: &mut Samples) {
     s.lines.insert("snapshot/passwords".into(), snapshot);
     let action = users::put(users::rotated());
     s.command("/rotated", Command::Control(ControlCommand { epoch: None, action }));
+    let group = Identity::OidcGroup { issuer: "https://id.test".into(), group: "shop".into() };
+    let action = users::put(UserRecord { identities: vec![group], ..users::plain("shop") });
+    s.command("/oidc-group", Command::Control(ControlCommand { epoch: None, action }));
 }
 
 fn sample_cluster() -> Cluster {

@@ -319,6 +319,20 @@ fn denials_subjects_and_the_user_for_all_need_level_16() {
 }
 
 #[test]
+fn an_oidc_group_needs_level_19_and_belongs_to_one_user() {
+    let group = Identity::OidcGroup { issuer: "https://id.test".into(), group: "shop".into() };
+    let member = |name| UserRecord { identities: vec![group.clone()], ..plain(name) };
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 18 });
+    assert_eq!(refused(&mut c, put(member("a"))), Rejection::FeatureLevel { needed: 19, level: 18 });
+    c.control(ControlAction::RaiseFeatureLevel { level: 19 });
+    c.control(put(member("a")));
+    reload(&mut c);
+    assert_eq!(get(&c.state, "a").unwrap().identities, member("a").identities);
+    assert!(format!("{:?}", refused(&mut c, put(member("b")))).contains("already belongs to user"));
+}
+
+#[test]
 fn a_snapshot_keeps_the_version_of_an_emptied_table() {
     let mut c = Cluster::controlled();
     reload(&mut c);

@@ -23,6 +23,10 @@ pub struct Actor {
     pub principal: String,
     /// How it authenticated.
     pub method: &'static str,
+    /// The public name of what it authenticated with.
+    pub credential: Option<String>,
+    /// The name of the person in its OIDC token.
+    pub person: Option<String>,
     /// Where the request arrived. `None` if the cluster acts by itself.
     pub listener: Option<&'static str>,
     /// The client's address.
@@ -36,7 +40,15 @@ impl Actor {
     #[must_use]
     pub fn internal() -> Self {
         let principal = "system:internal".to_owned();
-        Self { principal, method: "role", listener: None, remote: None, operation: None }
+        Self {
+            principal,
+            method: "role",
+            credential: None,
+            person: None,
+            listener: None,
+            remote: None,
+            operation: None,
+        }
     }
 
     /// The sender of a request to the quorum or a bookie, which know their callers only by the roles in a certificate.
@@ -52,6 +64,8 @@ impl Actor {
         Self {
             principal: format!("system:{name}"),
             method,
+            credential: None,
+            person: None,
             listener: Some(listener),
             remote: info.and_then(|info| info.remote_addr),
             operation: Some(operation.into()),
@@ -63,6 +77,8 @@ impl Actor {
         Line::new(message)
             .text("principal", &self.principal)
             .text("method", self.method)
+            .optional("credential", self.credential.as_deref())
+            .optional("person", self.person.as_deref())
             .optional("listener", self.listener)
             .address("remote", self.remote)
             .optional("operation", self.operation.as_deref())

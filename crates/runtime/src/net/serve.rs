@@ -22,8 +22,8 @@ use super::{
 };
 use crate::defaults;
 
-/// Header list of one request, bytes.
-const MAX_HEADER_LIST: u32 = 16 << 10;
+/// Header list of one request, bytes. It has room for the largest token, which is 16 KiB, and for a proxy's cookies.
+const MAX_HEADER_LIST: u32 = 32 << 10;
 /// After a connection could not be accepted: without a descriptor to spare the next try would fail at once, too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

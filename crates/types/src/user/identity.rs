@@ -38,6 +38,13 @@ pub enum Identity {
         /// The subject as Kafka writes it (RFC 2253), such as `CN=app,O=shop`.
         subject: String,
     },
+    /// Everybody whose token names this group, unless a user has the token's subject. Requires feature level 19.
+    OidcGroup {
+        /// The `iss` claim.
+        issuer: String,
+        /// A value of the issuer's groups claim.
+        group: String,
+    },
 }
 
 impl Identity {
@@ -72,6 +79,7 @@ impl Identity {
                 vec![("ServiceAccount namespace", namespace), ("ServiceAccount name", name)]
             }
             Self::Oidc { issuer, subject } => vec![("OIDC issuer", issuer), ("OIDC subject", subject)],
+            Self::OidcGroup { issuer, group } => vec![("OIDC issuer", issuer), ("OIDC group", group)],
             Self::Certificate { common_name } => vec![("certificate common name", common_name)],
             Self::CertificateSubject { subject } => return check_subject(subject),
         };
@@ -110,6 +118,7 @@ impl fmt::Display for Identity {
                 write!(f, "ServiceAccount {}/{}", namespace.escape_debug(), name.escape_debug())
             }
             Self::Oidc { issuer, subject } => write!(f, "subject {subject:?} of {}", issuer.escape_debug()),
+            Self::OidcGroup { issuer, group } => write!(f, "group {group:?} of {}", issuer.escape_debug()),
             Self::Certificate { common_name } => write!(f, "certificate CN={}", common_name.escape_debug()),
             Self::CertificateSubject { subject } => write!(f, "certificate subject {subject:?}"),
         }

@@ -4,6 +4,7 @@ mod credentials;
 mod denial;
 mod grant;
 mod identity;
+mod omitted;
 mod password;
 mod previous;
 pub mod rabbitmq;
@@ -19,6 +20,7 @@ pub use self::{
     denial::{DENY, Denied, is_allowed},
     grant::{Grant, NamePattern, Permission, ResourceKind, TOPIC_SUBJECTS},
     identity::Identity,
+    omitted::{NewKey, OMITTED_KEYS_LEVEL, UserId, describe_missing_sqs_keys},
     password::Password,
     previous::PreviousCredential,
 };
@@ -34,6 +36,8 @@ pub const DENIALS_LEVEL: u32 = 16;
 pub const WILDCARDS_LEVEL: u32 = 17;
 /// The feature level from which a stored user `admin` exists beside the built-in one. Below it, the built-in one hides it.
 pub const STORED_ADMIN_LEVEL: u32 = 17;
+/// The feature level from which a user can have a group of an OIDC issuer as an identity.
+pub const OIDC_GROUPS_LEVEL: u32 = 19;
 /// The name of the user whose grants and denials apply to all users.
 pub const EVERYONE: &str = "*";
 /// Maximum number of users in a cluster.
@@ -149,7 +153,7 @@ pub struct StoredCredential {
     pub digest: Secret<[u8; 32]>,
     /// The keys for SCRAM-SHA-512 with the token as the password.
     pub scram: Secret<ScramKeys>,
-    /// The SQS secret access key, which is derived from the token. SigV4 needs it in the clear.
+    /// The SQS secret access key, which is derived from the token. SigV4 needs it in the clear. Read it with [`Self::sqs_key`].
     pub sqs_secret_key: Secret<String>,
 }
 
@@ -191,6 +195,9 @@ impl UserRecord {
     /// The feature level from which the quorum can store this record.
     #[must_use]
     pub fn needed_level(&self) -> u32 {
+        if self.identities.iter().any(|identity| matches!(identity, Identity::OidcGroup { .. })) {
+            return OIDC_GROUPS_LEVEL;
+        }
         if self.credential.previous().is_some() {
             return PreviousCredential::LEVEL;
         }

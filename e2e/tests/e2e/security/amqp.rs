@@ -230,6 +230,29 @@ async fn a_login_needs_tls_credentials_and_a_grant_in_its_virtual_host() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_user_name_chooses_among_the_users_of_a_tokens_groups() -> Result<()> {
+    let issuer = Issuer::oidc()?;
+    let (secure, address) = start(issuer.settings())?;
+    for team in ["shop", "bank"] {
+        let identities =
+            vec![Identity::OidcGroup { issuer: issuer.name().to_owned(), group: team.to_owned() }.into()];
+        let grants = vec![format!("write:exchange:{team}--amq.*")];
+        secure
+            .apply_user(v1::User { name: team.to_owned(), identities, grants, ..Default::default() })
+            .await?;
+    }
+    let log_in = |user: &str, groups: &[&str], host: &str| -> Result<String> {
+        let token = issuer.token("1001", &json!({"groups": groups}))?;
+        Client::new(tls_stream(address, &secure.ca_file())?).log_in(user, Some(&token), host)
+    };
+    assert_eq!(log_in("guest", &["shop"], "shop")?, OPEN);
+    assert_eq!(log_in("bank", &["shop", "bank"], "bank")?, OPEN);
+    assert_refusal(&log_in("bank", &["shop", "bank"], "shop")?, 530, "refused for user 'bank'");
+    assert_refusal(&log_in("guest", &["shop", "bank"], "shop")?, 403, "name one of them: bank, shop");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_publisher_over_its_quota_is_blocked_until_it_is_within_it() -> Result<()> {
     let (secure, address) = start(Vec::new())?;
     let tls = || tls_stream(address, &secure.ca_file()).map(Client::new);

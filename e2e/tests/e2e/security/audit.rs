@@ -52,7 +52,7 @@ impl Audited {
 }
 
 /// The lines with this message.
-fn lines(file: &Path, message: &str) -> Result<Vec<Value>> {
+pub(super) fn lines(file: &Path, message: &str) -> Result<Vec<Value>> {
     let text = fs::read_to_string(file)?;
     // The last line may be in the middle of being written.
     let complete = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));

@@ -2,11 +2,13 @@
 
 mod amqp;
 mod audit;
+mod backups;
 mod cli;
 mod client;
 mod grants;
 mod http_refusals;
 mod management;
+mod oidc_groups;
 mod plain_http;
 mod quotas;
 mod revocation;

@@ -17,9 +17,13 @@ pub(crate) struct Kafka<S = StreamOwned<ClientConnection, TcpStream>>(S);
 
 impl Kafka {
     pub(crate) fn login(secure: &SecureCluster, name: &str, token: &str) -> Result<Self> {
+        Self::with_sasl(secure, "PLAIN", format!("\0{name}\0{token}"))
+    }
+
+    pub(crate) fn with_sasl(secure: &SecureCluster, mechanism: &str, message: String) -> Result<Self> {
         let mut kafka = Self(tls_stream(secure.kafka, &secure.ca_file())?);
-        kafka.call(&SaslHandshakeRequest { mechanism: "PLAIN".into() })?;
-        let response = kafka.call(&SaslAuthenticateRequest { token: format!("\0{name}\0{token}").into() })?;
+        kafka.call(&SaslHandshakeRequest { mechanism: mechanism.into() })?;
+        let response = kafka.call(&SaslAuthenticateRequest { token: message.into() })?;
         ensure!(response.error == Code::NONE, "{response:?}");
         Ok(kafka)
     }

@@ -127,6 +127,19 @@ fn passwords_without_tls_are_reported_until_no_broker_accepts_them() {
 }
 
 #[test]
+fn an_issuer_can_have_its_own_groups_claim() {
+    let with = |issuer: &str| {
+        let (mut world, claims) = (World::new(1, 3, 1), json!([{"issuer": issuer, "claim": "/roles"}]));
+        world.change(&json!({"security": {"oidc": {"issuers": ["https://id.test"], "groupClaims": claims}}}));
+        world
+    };
+    let flag = "--auth-oidc-group-claims=https://id.test#/roles";
+    assert_eq!(with("https://id.test").broker_flags("--auth-oidc-group-claims"), [flag]);
+    let why = with("https://other.test").stalled().1;
+    assert!(why.starts_with("spec.security.oidc.groupClaims"), "{why}");
+}
+
+#[test]
 fn an_issuer_can_have_its_own_audiences() {
     let with = |audiences: Value| {
         let mut world = World::new(1, 3, 1);

@@ -83,12 +83,12 @@ async fn a_forwarded_request_of_the_stored_admin_keeps_its_rights_on_every_broke
     for sender in [broker(true), broker(false)] {
         let stored = scram(&sender, ScramHash::Sha256, PASSWORD).await.unwrap();
         for receiver in [broker(true), broker(false)] {
-            let forwarded = receiver.forwarded(stored.qualified_name().unwrap()).await.unwrap();
+            let forwarded = receiver.forwarded(stored.qualified_name().unwrap(), None).await.unwrap();
             assert_eq!(forwarded.profile().grants, stored.profile().grants);
         }
     }
     let access = broker(true);
-    let built_in = access.forwarded(ADMINISTRATOR).await.unwrap();
+    let built_in = access.forwarded(ADMINISTRATOR, None).await.unwrap();
     assert!(manages_cluster(&built_in) && built_in.qualified_name().is_none());
 }
 
@@ -97,7 +97,7 @@ async fn neither_admin_owns_the_routes_of_the_other() {
     let access = broker(true);
     let mut callers = Vec::new();
     for name in [ADMINISTRATOR, STORED_ADMIN] {
-        callers.push(RequestContext { principal: access.forwarded(name).await.unwrap(), ..system() });
+        callers.push(RequestContext { principal: access.forwarded(name, None).await.unwrap(), ..system() });
     }
     let owners: Vec<String> = callers.iter().map(|ctx| access.owner_for(ctx).unwrap()).collect();
     assert_eq!(owners[0], ADMINISTRATOR);

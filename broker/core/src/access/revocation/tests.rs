@@ -51,7 +51,10 @@ impl Broker {
     async fn logins(&self, secret: &str) -> Vec<Principal> {
         let (access, ctx) = (&self.access, RequestContext::system(Deadline::NONE));
         let mut all = Vec::new();
-        for given in [Credentials::Bearer(secret), Credentials::Password { user: "app", password: secret }] {
+        for given in [
+            Credentials::Bearer(secret, crate::NamedUser::None),
+            Credentials::Password { user: "app", password: secret },
+        ] {
             all.extend(access.authenticate(&ctx, &CLIENT, given).await.ok());
         }
         for hash in ScramHash::ALL {

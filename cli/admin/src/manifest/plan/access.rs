@@ -47,6 +47,10 @@ pub(super) fn of_cluster(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mu
             let kept = audiences(after, issuer, &next_audience);
             let dropped = audiences(before, issuer, &audience).into_iter().filter(|old| !kept.contains(old));
             lost.extend(dropped.map(|old| format!("clients with tokens of {issuer} for the audience {old}")));
+            let claim = group_claim(before, issuer);
+            if after.oidc.is_some() && claim != group_claim(after, issuer) {
+                lost.push(format!("members of groups of {issuer}, as far as they rely on the claim {claim}"));
+            }
         }
         lost.extend(closed_logins(before, after));
         lost.extend(before.delegations.iter().filter_map(|delegation| narrowed(delegation, after)));
@@ -67,6 +71,12 @@ fn audiences<'a>(security: &'a Security, issuer: &str, default: &'a str) -> Vec<
     let all = security.oidc.iter().flat_map(|oidc| &oidc.audiences);
     let own: Vec<&str> = all.filter(|own| own.issuer == issuer).map(|own| own.audience.as_str()).collect();
     if own.is_empty() { vec![default] } else { own }
+}
+
+/// The claim that lists the groups in the tokens of an issuer.
+fn group_claim<'a>(security: &'a Security, issuer: &str) -> &'a str {
+    let mut all = security.oidc.iter().flat_map(|oidc| &oidc.group_claims);
+    all.find(|own| own.issuer == issuer).map_or("/groups", |own| own.claim.as_str())
 }
 
 fn closed_ports(before: &ClusterSpec, after: &ClusterSpec) -> Vec<String> {

@@ -25,6 +25,8 @@ async fn rs256_and_es256_tokens_prove_their_subject() {
     let claims = with(&server.claims(), &json!({"exp": 4_000_000_000_u64}));
     let expected = Verified {
         identity: Identity::Oidc { issuer: server.url.clone(), subject: "alice".to_owned() },
+        groups: Ok([].into()),
+        person: None,
         expires: SystemTime::UNIX_EPOCH + Duration::from_secs(4_000_000_000),
     };
     for token in [

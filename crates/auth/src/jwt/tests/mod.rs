@@ -2,6 +2,7 @@
 
 mod claims;
 mod fetching;
+mod groups;
 mod server;
 
 use std::time::{Duration, SystemTime};

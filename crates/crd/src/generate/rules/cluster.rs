@@ -228,6 +228,11 @@ fn security(rules: &mut Rules<'_>) {
         "!has(self.audiences) || self.audiences.all(a, a.issuer in self.issuers)",
         "the issuer of each entry in audiences must be in issuers",
     );
+    rules.rule(
+        "spec.security.oidc",
+        "!has(self.groupClaims) || self.groupClaims.all(c, c.issuer in self.issuers && self.groupClaims.exists_one(d, d.issuer == c.issuer))",
+        "the issuer of each entry in groupClaims must be in issuers, and have only one entry",
+    );
     rules.cidrs("spec.security.egressCidrs");
     // A CEL rule for each grant of each delegation would exceed the budget.
     rules.pattern("spec.security.delegations[].grants[]", &grant_pattern());

@@ -77,6 +77,7 @@ pub(super) fn user(rules: &mut Rules<'_>) {
         "secretName",
         "password",
         "oidc",
+        "oidcGroup",
         "certificateCommonName",
         "certificateSubject",
         "quotas",
@@ -94,7 +95,9 @@ pub(super) fn user(rules: &mut Rules<'_>) {
         "!(has(self.password) && has(self.secretName))",
         "password and secretName are mutually exclusive",
     );
-    for field in ["oidc.issuer", "oidc.subject", "certificateCommonName"] {
+    for field in
+        ["oidc.issuer", "oidc.subject", "oidcGroup.issuer", "oidcGroup.group", "certificateCommonName"]
+    {
         rules.printable(&format!("spec.{field}"), 253);
     }
     rules.duration("spec.keepPreviousCredential", "0s", "30d");

@@ -112,7 +112,9 @@ fn validate_files(path: &Path) -> usize {
 #[test]
 fn the_examples_and_the_manifests_of_releases_are_valid() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for folder in ["quickstart", "production", "queue", "exchanges", "mirroring", "schemas", "users"] {
+    for folder in
+        ["quickstart", "production", "queue", "exchanges", "mirroring", "schemas", "users", "single-sign-on"]
+    {
         assert!(validate_files(&top.join("examples").join(folder)) > 0, "{folder}");
     }
     assert!(validate_files(&top.join("e2e/releases")) > 0);

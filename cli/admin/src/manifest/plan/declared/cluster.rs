@@ -91,6 +91,7 @@ pub(super) static ROWS: &[Row] = &[
     // It erases only what is already deleted, replaced or expired.
     ("spec", "erasureTime", Rule(PodsRestart)),
     // Backups and restores
+    ("spec", "omitKeysFromBackups", Rule(PodsRestart)),
     (
         "spec.backups",
         "keep",
@@ -185,7 +186,7 @@ pub(super) static ROWS: &[Row] = &[
     (
         "spec.security",
         "audience openListeners passwordsWithoutTls clientCa.key clientCa.name oidc.issuers \
-         oidc.audiences[].audience oidc.audiences[].issuer",
+         oidc.audiences[].audience oidc.audiences[].issuer oidc.groupClaims[].claim oidc.groupClaims[].issuer",
         Rule(AccessLost),
     ),
     ("spec.security.delegations[]", "namespace grants usernames", Rule(AccessLost)),
@@ -328,7 +329,7 @@ pub(super) static ROWS: &[Row] = &[
         "spec.config.meta",
         "session-ttl-ms raft-heartbeat-ms raft-election-min-ms raft-election-max-ms tick-ms snapshot-every \
          rebalance-after-ms lost-after-ms repair-grace-ms compare-every-ms repairs-per-bookie purge-wait-ms \
-         balance balance-min-bytes",
+         balance balance-min-bytes omit-keys-from-backups",
         Rule(PodsRestart),
     ),
     (

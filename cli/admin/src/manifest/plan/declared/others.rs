@@ -115,8 +115,8 @@ pub(super) static USER: &[Row] = &[
     ("spec.commonMetadata", "annotations labels", Harmless),
     (
         "spec",
-        "certificateCommonName certificateSubject grants oidc.issuer oidc.subject password.key password.secretName \
-         secretName serviceAccountName",
+        "certificateCommonName certificateSubject grants oidc.issuer oidc.subject oidcGroup.group oidcGroup.issuer \
+         password.key password.secretName secretName serviceAccountName",
         Rule(AccessLost),
     ),
     (

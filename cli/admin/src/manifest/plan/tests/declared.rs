@@ -158,6 +158,9 @@ fn fields_of_a_cluster_that_shut_clients_out() {
     let own = json!([{"issuer": "https://id.example.com", "audience": "shop"}]);
     let findings = plan(&[cluster(spec.clone())], &[cluster(with(&spec, "security.oidc.audiences", &own))]);
     assert_eq!(effects(&findings).first(), Some(&AccessLost), "{}", report::text(&findings));
+    let own = json!([{"issuer": "https://id.example.com", "claim": "/roles"}]);
+    let findings = plan(&[cluster(spec.clone())], &[cluster(with(&spec, "security.oidc.groupClaims", &own))]);
+    assert_eq!(effects(&findings).first(), Some(&AccessLost), "{}", report::text(&findings));
 }
 
 #[test]
