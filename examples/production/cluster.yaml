@@ -62,6 +62,8 @@ spec:
     schedule: "*/15 * * * *"
     claimName: orders-backups
     keep: 96
+  # Whoever reads a backup or the bucket gets no user's SQS secret key.
+  omitKeysFromBackups: true
   updates:
     strategy: Auto
     maxConcurrent: 1

@@ -70,7 +70,9 @@ fn describe(state: &State, command: &Command) -> Vec<Change> {
             let states = format!("{:?} -> {new:?}", bookie.state).to_lowercase();
             vec![change.with("id", member).with("state", states)]
         }
-        Command::Restore(RestoreCommand::Finish { scope, .. }) => {
+        Command::Restore(
+            RestoreCommand::Finish { scope, .. } | RestoreCommand::FinishWithKeys { scope, .. },
+        ) => {
             vec![of_cluster("restore metadata").with("scope", format!("{scope:?}").to_lowercase())]
         }
         Command::Restore(RestoreCommand::ReleaseHolds { topics, groups }) => {

@@ -55,6 +55,8 @@ pub struct MetaConfig {
     pub balance: bool,
     /// The smallest difference between two bookies that starts such moves, in bytes. Default: 8 MiB.
     pub balance_min_bytes: u64,
+    /// Whether backups and the bucket's catalogs omit the users' SQS secret keys and signing keys. Default: false.
+    pub omit_keys_from_backups: bool,
 }
 
 fn ms(d: Duration) -> u64 {
@@ -84,6 +86,7 @@ impl Default for MetaConfig {
             compare_every_ms: ms(defaults::COMPARE_EVERY),
             balance: true,
             balance_min_bytes: defaults::BALANCE_MIN_BYTES,
+            omit_keys_from_backups: false,
         }
     }
 }

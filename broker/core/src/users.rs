@@ -64,6 +64,18 @@ fn is_unchanged(user: &UserRecord, expected: &UserInfo) -> bool {
     spec == expected.spec && credential_id == expected.credential_id
 }
 
+/// Stores the SQS secret key of `token`, which a backup may have omitted.
+fn complete(credentials: &mut UserCredentials, token: &str) -> Result<(), RequestError> {
+    let digest = credential::digest(token);
+    match credentials.token_mut() {
+        Some(stored) if credential::equal(&stored.digest.0, &digest) => {
+            stored.sqs_secret_key = credential::sqs_secret_key(token);
+            Ok(())
+        }
+        _ => Err(RequestError::invalid("current_token", "(hidden)", "the token that the user has now")),
+    }
+}
+
 fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
     items.sort();
     items.dedup();
@@ -135,12 +147,16 @@ impl Users {
                     (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
                     (None, _) => {}
                 }
-                let kept = current.filter(|_| action == CredentialAction::Keep);
+                let kept = current
+                    .filter(|_| matches!(action, CredentialAction::Keep | CredentialAction::Complete(_)));
                 let previous = current.and_then(|user| self.kept_by(action, &user.credential));
                 let mut credential = match token.as_ref().zip(previous) {
                     Some((token, previous)) => credential::derive_after(&token.0, previous)?,
                     None => kept.map_or(&generated, |user| &user.credential).clone(),
                 };
+                if let CredentialAction::Complete(token) = action {
+                    complete(&mut credential, &token.0)?;
+                }
                 if let Some(access) = current.and_then(|user| user.credential.rabbitmq()) {
                     credential.set_rabbitmq(access.clone());
                 }

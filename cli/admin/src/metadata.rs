@@ -50,6 +50,9 @@ pub enum MetadataCommand {
         /// Export a stopped member from its data directory, which is only read. [default: the leader]
         #[arg(long, value_name = "DIR", conflicts_with = "meta")]
         data_dir: Option<PathBuf>,
+        /// Omit the SQS secret keys and the keys that sign receipts. Members with omit-keys-from-backups always do that, unless they are stopped.
+        #[arg(long)]
+        omit_keys: bool,
         /// The quorum.
         #[command(flatten)]
         meta: FindQuorum,
@@ -100,7 +103,7 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
         let sup = Supervisor::new(Health::new());
         let quorum = |addresses| quorum::client(global, addresses, &sup);
         let text = match command {
-            MetadataCommand::Export { file, member, data_dir, meta } => {
+            MetadataCommand::Export { file, member, data_dir, omit_keys, meta } => {
                 if backup_stream::is_stdout(&file) {
                     backup_stream::check_stdout()?;
                 }
@@ -111,6 +114,7 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
                     (None, Some(dir)) => encoded(survivor::stopped(&dir, global.quiet)?)?,
                     (None, None) => snapshot(&quorum(meta.addresses(global, EXPORT).await?)).await?,
                 };
+                let (state, bytes) = if omit_keys { without_keys(state, bytes)? } else { (state, bytes) };
                 export(&state, &bytes, &file, global.quiet)?
             }
             MetadataCommand::Backup { folder, meta } => {
@@ -136,10 +140,22 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
 /// The quorum's state and its encoding. Decoding it proves that the backup can be read.
 async fn snapshot(quorum: &MetaClient) -> Result<(State, Vec<u8>), CliError> {
     let help = "without a majority, use `tidemill admin metadata export FILE --member HOST:PORT`";
-    let export = quorum.export().await;
+    let export = quorum.export_backup().await;
     let bytes = export.map_err(|e| CliError::new(EXPORT, e.to_string(), e.code()).help(help))?.bytes;
     let state =
         State::decode(&bytes).map_err(|e| CliError::new(EXPORT, e.to_string(), ErrorCode::Corrupt))?;
+    Ok((state, bytes))
+}
+
+/// It only warns if the keys cannot be omitted, because the export may be all that is left of a quorum.
+fn without_keys(state: State, bytes: Vec<u8>) -> Result<(State, Vec<u8>), CliError> {
+    if let Some(state) = state.without_keys(&tidemill_auth::credential::user_id) {
+        return encoded(state);
+    }
+    let level = tidemill_types::user::OMITTED_KEYS_LEVEL;
+    output::note(&format!(
+        "warning: the export contains the secret keys: --omit-keys needs feature level {level}"
+    ));
     Ok((state, bytes))
 }
 
@@ -160,7 +176,7 @@ fn export(state: &State, bytes: &[u8], file: &Path, quiet: bool) -> Result<Strin
         }
         return Ok(String::new());
     }
-    // A backup holds the users' SQS secret keys.
+    // A backup may hold the users' SQS secret keys.
     tidemill_cli_common::files::replace(file, bytes, tidemill_cli_common::files::PRIVATE)
         .map_err(|e| CliError::usage(format!("write {}", file.display()), e.to_string()))?;
     Ok(format!("wrote {} to {}\n", summary(state), file.display()))
@@ -169,11 +185,12 @@ fn export(state: &State, bytes: &[u8], file: &Path, quiet: bool) -> Result<Strin
 /// Describes a backup in a few words.
 fn summary(state: &State) -> String {
     format!(
-        "the metadata of cluster {} as of {} ({} topics, {} ledgers)",
+        "the metadata of cluster {} as of {} ({} topics, {} ledgers{})",
         state.cluster().map_or_else(|| "?".to_owned(), |id| id.to_string()),
         progress::time(state.wall_ms()),
         state.topics().count(),
         state.ledgers().count(),
+        if state.omitted_key_count() > 0 { ", without secret keys" } else { "" },
     )
 }
 
@@ -184,10 +201,13 @@ pub(crate) fn bookies_needed(state: &State) -> Replication {
     Replication { copies: highest(|r| r.copies), ack_quorum: highest(|r| r.ack_quorum) }
 }
 
-/// Warns that a backup with users brings back their credentials and grants.
+/// Warns that a backup with users brings back their credentials and grants, and names those whose SQS secret keys it lacks.
 pub fn warn_of_revoked_access(state: &State) {
     if state.user_count() > 0 {
         output::note(&format!("warning: {REVOKED_ACCESS_RETURNS}"));
+    }
+    if let Some(missing) = state.describe_missing_sqs_keys() {
+        output::note(&format!("warning: the backup omits {missing}"));
     }
 }
 

@@ -40,6 +40,10 @@ impl Role for Meta {
         ("balance", "Move stored data from the fullest to the emptiest bookies of each zone and pool"),
         ("balance-min-bytes", "Smallest difference between two bookies that starts balancing"),
         (
+            "omit-keys-from-backups",
+            "Omit SQS secret keys and the keys that sign receipts from backups and the bucket; give all members the same value",
+        ),
+        (
             "purge-wait-ms",
             "How long the quorum's clock must be past a deleted topic's deadline before the topic is purged",
         ),

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use aws_lc_rs::{digest, hmac, pbkdf2, rand};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use tidemill_types::user::{
-    PreviousCredential, ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials,
+    PreviousCredential, ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials, UserId, UserRecord,
 };
 
 use crate::AuthError;
@@ -90,6 +90,15 @@ pub fn digest(token: &str) -> [u8; 32] {
 #[must_use]
 pub fn sqs_secret_key(token: &str) -> Secret<String> {
     Secret(URL_SAFE_NO_PAD.encode(&mac(token.as_bytes(), b"sqs")[..30]))
+}
+
+/// Distinguishes a user from earlier and later ones with its name. It lasts as long as the user, and does not reveal its signing key.
+#[must_use]
+pub fn user_id(user: &UserRecord) -> UserId {
+    user.kept_id().unwrap_or_else(|| {
+        let mac = mac(&user.signing_key.0, b"user id");
+        std::array::from_fn(|i| mac[i])
+    })
 }
 
 /// HMAC-SHA-256.

@@ -3,19 +3,24 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_metadata::State;
 use tidemill_proto::meta::{ExportRequest, ExportResponse};
 use tidemill_types::{
     GroupName, LedgerId, RequestId, Revision, SessionId,
-    meta::{Answer, Command, Query, Request},
+    meta::{Answer, Command, Query, Rejection, Request},
     restore::{
         GroupOffsets, IMPORT_PIECE_LEN, ImportId, ImportScope, RESTORE_LEVEL, RestoreAnswer, RestoreCommand,
         RestoreQuery, RestoreRecord, RestoredRecord,
     },
+    user::{NewKey, OMITTED_KEYS_LEVEL, Secret},
 };
 use tokio::time::timeout;
+use tonic::metadata::MetadataValue;
 
 use crate::{Applied, MetaClient, MetaError, retry::BACKOFF};
 
+/// The gRPC header with which a broker marks an `Export` as its routine work, which is not audited.
+pub const EXPORT_ROUTINE: &str = "tidemill-export-routine";
 /// The largest snapshot that is exported, bytes.
 const MAX_EXPORT: usize = 2 << 30;
 /// An export is abandoned when no piece arrives for this long. The whole export has no time limit.
@@ -33,17 +38,30 @@ pub struct Export {
 }
 
 impl MetaClient {
-    /// Downloads a snapshot from the leader. It has every command that was applied before the call.
+    /// Downloads a snapshot from the leader, for a broker's own work. It has every command that was applied before the call, but
+    /// may omit the users' secret keys.
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] if no leader sent one in time.
     pub fn export(&self) -> BoxFuture<'_, Result<Export, MetaError>> {
+        self.export_as(true)
+    }
+
+    /// As [`Self::export`], for a backup that somebody has asked for. The leader records it in the audit log.
+    ///
+    /// # Errors
+    /// As [`Self::export`].
+    pub fn export_backup(&self) -> BoxFuture<'_, Result<Export, MetaError>> {
+        self.export_as(false)
+    }
+
+    fn export_as(&self, is_routine: bool) -> BoxFuture<'_, Result<Export, MetaError>> {
         Box::pin(async move {
             let quorum = &self.inner.quorum;
             let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
             loop {
                 let address = quorum.leader_or_next().unwrap_or_default();
-                let why = match self.export_from(&address).await {
+                let why = match self.export_from(&address, is_routine).await {
                     Ok(Some(export)) => return Ok(export),
                     Ok(None) => "no leader is known".to_owned(),
                     Err(why) => {
@@ -59,10 +77,13 @@ impl MetaClient {
     }
 
     /// `None` if the member is not the leader.
-    async fn export_from(&self, address: &str) -> Result<Option<Export>, String> {
+    async fn export_from(&self, address: &str, is_routine: bool) -> Result<Option<Export>, String> {
         let mut stub = self.inner.quorum.stub(address).await?;
         let failed = |status: tonic::Status| format!("{address}: {}", status.message());
-        let request = ExportRequest { cluster: self.inner.cluster_bytes() };
+        let mut request = tonic::Request::new(ExportRequest { cluster: self.inner.cluster_bytes() });
+        if is_routine {
+            request.metadata_mut().insert(EXPORT_ROUTINE, MetadataValue::from_static("1"));
+        }
         let stalled = |_| format!("{address}: the export timed out");
         let pieces = timeout(STALL_TIMEOUT, stub.export(request))
             .await
@@ -102,6 +123,34 @@ impl MetaClient {
     /// # Errors
     /// As [`MetaClient::propose`].
     pub fn import<'a>(&'a self, snapshot: &'a [u8], scope: ImportScope) -> BoxFuture<'a, Applied<()>> {
+        self.import_with(snapshot, scope, Vec::new())
+    }
+
+    /// As [`Self::import`], for a backup. It draws the signing keys that the backup omits.
+    ///
+    /// # Errors
+    /// As [`MetaClient::propose`].
+    pub fn import_backup<'a>(&'a self, backup: &'a State, scope: ImportScope) -> BoxFuture<'a, Applied<()>> {
+        Box::pin(async move {
+            let keys: Vec<NewKey> = (0..backup.omitted_key_count()).map(|_| rand::random()).collect();
+            if !keys.is_empty() {
+                // The leader may be of a version that does not know the command.
+                let (needed, level) = (OMITTED_KEYS_LEVEL, self.cluster_level().await?);
+                if level < needed {
+                    return Ok(Err(Rejection::FeatureLevel { needed, level }));
+                }
+            }
+            let snapshot = backup.snapshot().encode().map_err(MetaError::malformed)?;
+            self.import_with(&snapshot, scope, keys).await
+        })
+    }
+
+    fn import_with<'a>(
+        &'a self,
+        snapshot: &'a [u8],
+        scope: ImportScope,
+        keys: Vec<NewKey>,
+    ) -> BoxFuture<'a, Applied<()>> {
         Box::pin(async move {
             let id = ImportId::of(snapshot);
             for (index, piece) in (0..).zip(snapshot.chunks(IMPORT_PIECE_LEN)) {
@@ -111,7 +160,12 @@ impl MetaClient {
                     return Ok(Err(rejection));
                 }
             }
-            self.restore(RestoreCommand::Finish { id, scope }).await
+            let finish = if keys.is_empty() {
+                RestoreCommand::Finish { id, scope }
+            } else {
+                RestoreCommand::FinishWithKeys { id, scope, keys: Secret(keys) }
+            };
+            self.restore(finish).await
         })
     }
 

@@ -36,7 +36,7 @@ mod survivor;
 mod tables;
 mod view;
 
-pub use backup::Export;
+pub use backup::{EXPORT_ROUTINE, Export};
 pub use boot::BookieBoot;
 pub use client::MetaClient;
 pub use commands::Applied;

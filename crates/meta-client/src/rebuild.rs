@@ -47,8 +47,7 @@ impl MetaClient {
             } else {
                 state.prepare_quorum_restore(now_ms);
             }
-            let bytes = state.snapshot().encode().map_err(MetaError::malformed)?;
-            Ok(self.import(&bytes, ImportScope::Quorum).await?.map(|()| rebuilds))
+            Ok(self.import_backup(&state, ImportScope::Quorum).await?.map(|()| rebuilds))
         })
     }
 

@@ -13,6 +13,11 @@ pub struct Claim {
     pub owner: String,
 }
 
+impl Claim {
+    /// The start of the UID of a manifest that was applied without Kubernetes.
+    pub const MANIFEST: &str = "manifest:";
+}
+
 /// A deleted topic whose data has not been purged yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     GroupName, LedgerId, Offset, PartitionId,
     rebuild::{RebuildAnswer, RebuildCommand, RebuildQuery},
+    user::{NewKey, Secret},
 };
 
 /// The feature level that a restore requires.
@@ -186,6 +187,16 @@ pub enum RestoreCommand {
     RecordMove {
         /// The token of the stamp that names the former addresses.
         token: u64,
+    },
+    /// As `Finish`, for a snapshot that omits signing keys. The keys are not in the pieces, so that several brokers still send the
+    /// same ones. Requires feature level 19.
+    FinishWithKeys {
+        /// The snapshot.
+        id: ImportId,
+        /// What is imported.
+        scope: ImportScope,
+        /// Random bytes for each user without a signing key, in order of name.
+        keys: Secret<Vec<NewKey>>,
     },
 }
 

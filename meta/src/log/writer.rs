@@ -192,7 +192,7 @@ impl Writer {
             self.sync_active()?;
             let folder = self.dir.join("log");
             let path = folder.join(file_name(index));
-            let file = self.disk.create(&path, 0)?;
+            let file = self.disk.create_private(&path)?;
             file.write_at(&format::header(self.node, index), 0)?;
             file.sync_data()?;
             self.disk.sync_dir(&folder)?;

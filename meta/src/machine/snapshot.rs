@@ -95,7 +95,7 @@ impl SnapshotFolder {
     pub(crate) fn temp(&self) -> io::Result<(PathBuf, Arc<dyn File>)> {
         let n = self.temp.fetch_add(1, Ordering::Relaxed);
         let path = self.folder.join(format!("{n}{TEMP_SUFFIX}"));
-        let file = self.disk.create(&path, 0)?;
+        let file = self.disk.create_private(&path)?;
         Ok((path, file))
     }
 

@@ -193,8 +193,8 @@ impl Meta for MetaService {
 
     async fn export(&self, r: Request<ExportRequest>) -> Result<Response<export::Pieces>, Status> {
         if r.metadata().contains_key(tidemill_meta_client::EXPORT_MEMBER) {
-            return export::export_member(self, r.into_inner()).await;
+            return export::export_member(self, r).await;
         }
-        export::export(self, r.into_inner()).await.map(Response::new)
+        export::export(self, r).await.map(Response::new)
     }
 }

@@ -40,6 +40,7 @@ impl Consent {
             ("listeners", json!(spec.listeners)),
             ("mirrorSources", json!(spec.mirror_sources)),
             ("offload", json!(spec.offload)),
+            ("omitKeysFromBackups", json!(spec.omit_keys_from_backups.then_some(true))),
         ] {
             if !value.is_null() && value != json!([]) {
                 goal[field] = value;

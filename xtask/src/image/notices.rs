@@ -75,7 +75,7 @@ fn of_crates(
     sections.sort();
     let (mut all, rule) = (INTRODUCTION.to_owned(), "=".repeat(100));
     for (crates, text) in sections {
-        write!(all, "\n{rule}\n{}\n{rule}\n\n{text}\n", Vec::from_iter(crates).join("\n"))?;
+        write!(all, "\n{rule}\n{}\n{rule}\n\n{text}\n", crates.into_iter().collect::<Vec<_>>().join("\n"))?;
     }
     Ok(all)
 }

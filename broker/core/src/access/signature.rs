@@ -47,6 +47,12 @@ fn unknown_key() -> Refusal {
     Refusal { fault: SignatureFault::UnknownKey, message: message.to_owned() }
 }
 
+fn omitted_key() -> Refusal {
+    let message =
+        "the user was restored from a backup without its SQS secret key; run `tidemill user rotate` for it";
+    Refusal { fault: SignatureFault::UnknownKey, message: message.to_owned() }
+}
+
 impl Access {
     /// Checks the form, the time and the access key of a signature.
     ///
@@ -86,11 +92,11 @@ impl Access {
             let PendingSignature { signature, mut found } = pending;
             let verify = |found: &Found| {
                 let credential = found.record.credential.token().ok_or_else(unknown_key)?;
-                let result = signature.verify(&credential.sqs_secret_key.0, body).map(|()| Proved::Token);
-                let Some((previous, _)) = found.record.valid_previous() else { return result };
-                result.or_else(|_| {
-                    signature.verify(&previous.token.sqs_secret_key.0, body).map(|()| Proved::PreviousToken)
-                })
+                let key = credential.sqs_key().ok_or_else(omitted_key)?;
+                let result = signature.verify(key, body).map(|()| Proved::Token);
+                let previous = found.record.valid_previous().and_then(|(old, _)| old.token.sqs_key());
+                let Some(previous) = previous else { return result };
+                result.or_else(|_| signature.verify(previous, body).map(|()| Proved::PreviousToken))
             };
             let mut result = verify(&found);
             // The key may belong to the stored user with the administrator's name, or be newer than this broker's copy.

@@ -30,6 +30,8 @@ pub struct UserInfo {
     pub spec: UserSpec,
     /// The public name of its generated credential.
     pub credential_id: Option<String>,
+    /// Whether a backup has omitted the SQS secret key of that credential.
+    pub lacks_sqs_key: bool,
     /// The public name of the credential that the last rotation kept, and when it expires, in ms since the Unix epoch.
     pub previous_credential: Option<(String, i64)>,
     /// The public name of its chosen password.
@@ -81,6 +83,8 @@ impl RabbitPassword {
 pub enum CredentialAction<'a> {
     /// Keep it.
     Keep,
+    /// Keep it, and derive its SQS secret key again from this token, which must be its own.
+    Complete(&'a Secret<String>),
     /// Generate one, and revoke the previous one and all passwords.
     Generate,
     /// Generate one, revoke all passwords, and keep one earlier credential for a while.
@@ -157,6 +161,7 @@ impl From<UserRecord> for UserInfo {
         Self {
             spec: UserSpec { name, identities, grants, quotas, claim },
             credential_id: credential.token().map(|c| c.id.clone()),
+            lacks_sqs_key: credential.lacks_sqs_key(),
             previous_credential: credential.previous().map(|old| (old.token.id.clone(), old.expires_ms())),
             password_id: tidemill_auth::password::id(&credential),
             has_imported_hash: credential.imported().is_some(),

@@ -26,8 +26,15 @@ pub(crate) fn user(name: &UserName, old: Option<&UserRecord>, new: Option<&UserR
         .with_set("identity", old_identities, identities)
         .with_set("permission", &old_access, &access)
         .with_fields(Some(&old_fields), &fields);
+    let [old_token, token] = credentials.map(UserCredentials::token);
+    let is_same_token =
+        old_token.zip(token).is_some_and(|(old, new)| old.id == new.id && old.digest == new.digest);
     for (key, note) in [
-        ("token", fate(credentials.map(UserCredentials::token))),
+        if is_same_token {
+            ("SQS secret key", fate([old_token, token].map(|token| token?.sqs_key().map(|_| &()))))
+        } else {
+            ("token", fate([old_token, token]))
+        },
         ("previous token", fate(credentials.map(UserCredentials::previous))),
         ("SCRAM-SHA-256 password", fate(credentials.map(|c| c.scram(ScramHash::Sha256)))),
         ("SCRAM-SHA-512 password", fate(credentials.map(|c| c.scram(ScramHash::Sha512)))),

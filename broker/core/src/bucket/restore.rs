@@ -58,8 +58,10 @@ pub(super) async fn run(
     if config.restore_drill {
         plan.state.mark_drill();
     }
-    let snapshot = plan.state.snapshot().encode().map_err(|e| fatal(&e))?;
-    client.import(&snapshot, ImportScope::Data).await?.map_err(|e| OpenError::Retry(e.to_string()))?;
+    client
+        .import_backup(&plan.state, ImportScope::Data)
+        .await?
+        .map_err(|e| OpenError::Retry(e.to_string()))?;
     if plan.recovery_point_ms.is_none() {
         tracing::warn!(
             "the bucket has no recovery point, so the restored topics and groups may not be consistent"

@@ -219,6 +219,7 @@ async fn execute(
             remove_password,
             keep_previous_ms,
             keep_credential_id: String::new(),
+            current_token: String::new(),
         };
         users.apply(request).await
     };

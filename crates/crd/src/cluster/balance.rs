@@ -45,6 +45,9 @@ impl ClusterSpec {
             config
                 .extend(["bookie", "broker"].map(|role| (format!("{role}.erasure-time-ms"), ms.to_string())));
         }
+        if self.omit_keys_from_backups {
+            config.insert("meta.omit-keys-from-backups".to_owned(), true.to_string());
+        }
         let Some(balance) = &self.balance else { return config };
         if let Some(enabled) = balance.enabled {
             config.insert("meta.balance".to_owned(), enabled.to_string());

@@ -45,6 +45,7 @@ pub(crate) const KEYS: &[(&str, Allowed)] = &[
     ("meta.repairs-per-bookie", Range(1, 1_000)),
     ("meta.balance", Flag),
     ("meta.balance-min-bytes", Range(0, MAX)),
+    ("meta.omit-keys-from-backups", Flag),
     ("meta.purge-wait-ms", Range(1, 7 * DAY)),
     ("bookie.segment-bytes", Range(2 * KIB, MAX)),
     ("bookie.first-segment-bytes", Range(0, MAX)),

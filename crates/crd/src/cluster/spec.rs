@@ -123,6 +123,9 @@ pub struct ClusterSpec {
     /// Scheduled backups of the metadata. With `offload`, each run also verifies that the bucket can be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<Backups>,
+    /// Omits SQS secret keys and the keys that sign receipts from backup files and the bucket. A change restarts the quorum's pods.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omit_keys_from_backups: bool,
     /// Rebuilds the metadata quorum from the bookies' data and a backup or a surviving member, if it is lost. Bookies and brokers are
     /// restarted. Records come back, but other changes after the backup are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -68,7 +68,7 @@ pub fn is_manifest_uid(uid: &str) -> bool {
     uid.starts_with(MANIFEST)
 }
 
-const MANIFEST: &str = "manifest:";
+const MANIFEST: &str = tidemill_types::Claim::MANIFEST;
 
 /// Whether the claim is that of an earlier custom resource of this one's name. That one is gone: there is one of a name at a time.
 pub(crate) fn is_former(claim: &Claim, uid: &str, owner: &str) -> bool {

@@ -167,7 +167,8 @@ impl Jobs<'_> {
             ExportSource::Process => format!("--member={}", self.names.address(Role::Meta, member)),
             ExportSource::Volume { .. } => "--data-dir=/data/meta".to_owned(),
         };
-        let args = ["admin", "metadata", "export", &file, &from].map(str::to_owned).to_vec();
+        let mut args = ["admin", "metadata", "export", &file, &from].map(str::to_owned).to_vec();
+        args.extend(spec.omit_keys_from_backups.then(|| "--omit-keys".to_owned()));
         let claim = spec.backups.as_ref().and_then(|backups| backups.claim_name.as_deref());
         let mut job = self.job_spec(RESTORE, vec![(RESTORE, args)], claim)?;
         if let Some(mount) = backups_mount(&mut job) {

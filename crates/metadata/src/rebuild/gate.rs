@@ -39,6 +39,7 @@ impl State {
                 step,
                 RestoreCommand::Piece { .. }
                     | RestoreCommand::Finish { .. }
+                    | RestoreCommand::FinishWithKeys { .. }
                     | RestoreCommand::RaiseGeneration { .. }
                     | RestoreCommand::Rebuild(
                         RebuildCommand::Progress(_) | RebuildCommand::ContinueWithout(_)

@@ -6,7 +6,9 @@ use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
 use tidemill_types::recovery::RECOVERY_LEVEL;
 use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
 use tidemill_types::tier::Garbage;
-use tidemill_types::user::{EVERYONE, MAX_GRANTS, MAX_USERS, PreviousCredential, UserName, UserRecord};
+use tidemill_types::user::{
+    EVERYONE, MAX_GRANTS, MAX_USERS, NewKey, PreviousCredential, UserName, UserRecord,
+};
 
 use crate::State;
 use crate::cow::CowMap;
@@ -25,10 +27,15 @@ impl State {
         out: &mut Vec<Change>,
     ) -> Result<Reply, Rejection> {
         match command {
-            RestoreCommand::Piece { id, .. } | RestoreCommand::Finish { id, .. }
+            RestoreCommand::Piece { id, .. }
+            | RestoreCommand::Finish { id, .. }
+            | RestoreCommand::FinishWithKeys { id, .. }
                 if self.restore.record.imported == Some(*id) => {}
             RestoreCommand::Piece { id, index, bytes } => self.store_piece(*id, *index, bytes)?,
-            RestoreCommand::Finish { id, scope } => self.finish_import(*id, *scope, out)?,
+            RestoreCommand::Finish { id, scope } => self.finish_import(*id, *scope, &[], out)?,
+            RestoreCommand::FinishWithKeys { id, scope, keys } => {
+                self.finish_import(*id, *scope, &keys.0, out)?;
+            }
             RestoreCommand::OffsetsStored(groups) if groups.len() > MAX_BATCH => {
                 return Err(invalid("groups", format_args!("at most {MAX_BATCH} per command")));
             }
@@ -105,6 +112,7 @@ impl State {
         &mut self,
         id: ImportId,
         scope: ImportScope,
+        keys: &[NewKey],
         out: &mut Vec<Change>,
     ) -> Result<(), Rejection> {
         if scope != ImportScope::Rebuild {
@@ -122,6 +130,7 @@ impl State {
             self.end_import(id);
             return Ok(());
         }
+        self.complete_keys(&mut from, keys)?;
         if from.rebuild_record().is_some() {
             self.check_rebuild_level()?;
         }

@@ -4,6 +4,7 @@ mod bucket;
 mod generation;
 mod hold;
 mod import;
+mod keys;
 mod point;
 mod prepare;
 

@@ -221,6 +221,7 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Restore(RestoreCommand::RecordTakeover(_) | RestoreCommand::RecordMove { .. }) => {
             tidemill_types::restore::DRILL_LEVEL
         }
+        Command::Restore(RestoreCommand::FinishWithKeys { .. }) => tidemill_types::user::OMITTED_KEYS_LEVEL,
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
         Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,

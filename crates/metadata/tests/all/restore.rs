@@ -170,3 +170,44 @@ fn after_a_quorum_restore_only_the_positions_of_a_bookie_are_compared() {
     });
     assert_eq!(limbo, [false, true]);
 }
+
+#[test]
+fn a_backup_without_keys_is_imported_only_with_new_ones_and_keeps_the_ids() {
+    use tidemill_types::user::{OMITTED_KEYS_LEVEL, Secret};
+
+    use crate::users::{full, get, put};
+
+    let at_level = |cluster, level| {
+        let mut c = new_quorum(cluster);
+        c.control(ControlAction::RaiseFeatureLevel { level });
+        c
+    };
+    let mut old = at_level(other_cluster(), OMITTED_KEYS_LEVEL - 1);
+    old.control(put(full()));
+    assert!(old.state.without_keys(&|_| [1; 8]).is_none());
+    old.control(ControlAction::RaiseFeatureLevel { level: OMITTED_KEYS_LEVEL });
+    let mut backup = old.state.without_keys(&|_| [1; 8]).unwrap();
+    backup.prepare_restore("s3://old", Vec::new());
+
+    let import = |level, keys: Option<Vec<[u8; 16]>>| {
+        let mut new = at_level(ClusterId(Uuid::from_u128(1)), level);
+        let [first, second, mut finish] = steps(&backup, ImportScope::Data);
+        if let (Some(keys), Command::Restore(RestoreCommand::Finish { id, scope })) = (keys, finish.clone()) {
+            finish = Command::Restore(RestoreCommand::FinishWithKeys { id, scope, keys: Secret(keys) });
+        }
+        new.lead(first);
+        new.lead(second);
+        let is_accepted = new.send(SessionId::NONE, finish).result.is_ok();
+        let user = get(&new.state, "checkout");
+        assert_eq!(user.is_some(), is_accepted);
+        user
+    };
+    for keys in [None, Some(vec![]), Some(vec![[0; 16]]), Some(vec![[9; 16]; 2])] {
+        assert_eq!(import(OMITTED_KEYS_LEVEL, keys), None);
+    }
+    assert_eq!(import(OMITTED_KEYS_LEVEL - 1, Some(vec![[9; 16]])), None);
+    let user = import(OMITTED_KEYS_LEVEL, Some(vec![[9; 16]])).unwrap();
+    assert_eq!((user.kept_id(), &user.signing_key.0[16..]), (Some([1; 8]), &[9; 16][..]));
+    assert!(user.credential.lacks_sqs_key());
+    assert_eq!(user.credential.token().unwrap().digest, full().credential.token().unwrap().digest);
+}

@@ -198,6 +198,12 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// `AlreadyExists`; `StorageFull` when there is no room (then no file is left behind); any other I/O error.
     fn create(&self, path: &Path, preallocate: u64) -> io::Result<Arc<dyn File>>;
 
+    /// As [`Disk::create`], for an empty file that will hold secrets. Only its owner and its group have access.
+    ///
+    /// # Errors
+    /// As [`Disk::create`].
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>>;
+
     /// Opens a file that exists.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::{
     fs,
     io::{self, IoSlice},
     ops::Range,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, OpenOptionsExt},
     path::Path,
     sync::Arc,
 };
@@ -182,6 +182,11 @@ impl Disk for RealDisk {
             fs::remove_file(path)?;
             return Err(e);
         }
+        Ok(Arc::new(RealFile::new(file, OpenMode::ReadWrite)))
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o660).open(path)?;
         Ok(Arc::new(RealFile::new(file, OpenMode::ReadWrite)))
     }
 

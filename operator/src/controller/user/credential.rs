@@ -4,6 +4,9 @@
 //! the three writes (Cluster, Secret, status), the IDs differ and the next reconcile generates another credential.
 //! A User that has written none yet continues with the Cluster's credential if there is a copy of it.
 //!
+//! After a restore from a backup without secret keys, the copy gives the Cluster the SQS secret key again. Without a copy, the
+//! credential is replaced.
+//!
 //! A rotation with an overlap names the credential in the status as the one to keep. However often it is repeated, the pods
 //! therefore keep the credential that they have.
 
@@ -39,7 +42,7 @@ pub(super) async fn converge(
     cluster: &Cluster,
     user: &User,
     stored: &StoredUser<'_>,
-    current: v1::User,
+    mut current: v1::User,
     report: &mut Report<UserStatus>,
 ) -> Result<(), Failure> {
     let status = &mut report.status.credential;
@@ -47,6 +50,12 @@ pub(super) async fn converge(
         *status = None;
         return Ok(());
     };
+    if current.lacks_sqs_secret_key {
+        let copy = Box::pin(copies::read(context, user, &current.credential_id)).await;
+        if let Some(copy) = copy.map_err(PassError::kube("reading the copy of the credential"))? {
+            current = Box::pin(stored.complete(current, copy.token)).await?;
+        }
+    }
     let secret = OwnedSecret {
         namespace: user.own_namespace().to_owned(),
         name: name.to_owned(),
@@ -86,7 +95,8 @@ pub(super) async fn converge(
         *status = Some(wanted);
         return Ok(());
     }
-    let Some(why) = reason_to_generate(status.as_ref(), &wanted, exists) else { return Ok(()) };
+    let omitted = current.lacks_sqs_secret_key.then_some("a backup omitted its SQS secret key");
+    let Some(why) = reason_to_generate(status.as_ref(), &wanted, exists).or(omitted) else { return Ok(()) };
 
     let keep = in_use(status.as_ref(), &current).filter(|_| user.keep_previous_ms() > 0);
     let response = stored.generate(current, keep).await?;

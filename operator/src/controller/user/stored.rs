@@ -56,6 +56,7 @@ impl<'a> StoredUser<'a> {
                 wanted.credential_id.clone_from(&current.credential_id);
                 wanted.previous_credential_id.clone_from(&current.previous_credential_id);
                 wanted.previous_credential_expires_ms = current.previous_credential_expires_ms;
+                wanted.lacks_sqs_secret_key = current.lacks_sqs_secret_key;
                 CredentialAction::Unspecified
             }
             (Some(current), None) if self.user.password().is_some() && current.credential_id.is_empty() => {
@@ -154,6 +155,12 @@ impl<'a> StoredUser<'a> {
             );
             Verdict { message, ..verdict }
         })
+    }
+
+    /// Gives `user` the SQS secret key of its token again, and returns the result.
+    pub(super) async fn complete(&self, user: v1::User, current_token: String) -> Result<v1::User, Verdict> {
+        let request = v1::ApplyUserRequest { user: Some(user), current_token, ..Default::default() };
+        Ok(self.send(request).await?.user.unwrap_or_default())
     }
 
     /// Stores `user`, and keeps, generates or removes its credential.

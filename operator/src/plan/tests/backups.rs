@@ -269,6 +269,19 @@ fn a_stopped_survivor_is_exported_from_its_volume() {
     let job = w.applied("Job").remove(0).to_string();
     assert!(job.contains("--data-dir=/data/meta") && job.contains("data-c-meta-2"), "{job}");
     assert_eq!(w.deeds(), []);
+    assert!(!job.contains("--omit-keys"), "{job}");
+    w.cluster.spec.omit_keys_from_backups = true;
+    assert!(w.applied("Job").remove(0).to_string().contains("--omit-keys"));
+}
+
+#[test]
+fn only_the_quorum_restarts_to_omit_the_keys() {
+    let (plain, mut w) = (World::settled(1, 3, 1), World::settled(1, 3, 1));
+    w.change(&json!({"omitKeysFromBackups": true}));
+    assert!(w.child("StatefulSet", "c-meta").to_string().contains("--omit-keys-from-backups=true"));
+    for name in ["c-broker", "c-bookie-hot"] {
+        assert_eq!(w.child("StatefulSet", name), plain.child("StatefulSet", name));
+    }
 }
 
 #[test]

@@ -52,6 +52,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         restore_drill: false,
         architectures: vec![],
         backups: None,
+        omit_keys_from_backups: false,
         restore_metadata: None,
         mirror_sources: vec![],
         virtual_hosts: vec![],

@@ -125,6 +125,7 @@ impl RestorePlan {
             state.prepare_restore(url, offsets)
         };
         left_out.extend(omissions::of_moves(&moved));
+        left_out.extend(state.describe_missing_sqs_keys());
         state.check().map_err(|why| unusable(&catalog, &why))?;
         Ok(Self { state, catalog, recovery_point_ms, left_out, gaps: Vec::new(), objects: 0, bytes: 0 })
     }

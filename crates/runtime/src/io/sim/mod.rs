@@ -289,6 +289,10 @@ impl Disk for SimDisk {
         Ok(Arc::new(SimFile::new(self.clone(), inode, s.boot, true)))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.create(path, 0)
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let s = self.state.lock();
         s.faults.powered()?;

@@ -34,6 +34,11 @@ impl Disk for WatchedDisk {
         Ok(self.file(self.disk.create(path, preallocate)?, path))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        let _running = self.watchdog.begin(WRITE, path);
+        Ok(self.file(self.disk.create_private(path)?, path))
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let _running = self.watchdog.begin(READ, path);
         Ok(self.file(self.disk.open(path, mode)?, path))
