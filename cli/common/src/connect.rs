@@ -137,6 +137,7 @@ pub fn open(global: &Global) -> BoxFuture<'_, Result<Client, CliError>> {
         let connected = tokio::select! {
             connected = Client::connect_with(config.clone(), security) => connected,
             never = crate::reachability::report(&config) => match never {},
+            error = crate::wrong_port::detect(global, &config) => return Err(error),
         };
         connected.map_err(|e| connect_failed(&e))
     })
@@ -159,8 +160,7 @@ fn connect_failed(e: &ClientError) -> CliError {
     // tonic reports a plain HTTP response only in the text of its status.
     if e.message.contains("mapped from HTTP status code 404") {
         let why = "the address is not a broker's gRPC port: it returned HTTP 404";
-        return CliError::new("connect", why, ErrorCode::Unsupported)
-            .help("give a broker's gRPC address (port 7450 by default) with --server or TIDEMILL_SERVER");
+        return CliError::new("connect", why, ErrorCode::Unsupported).help(crate::wrong_port::HELP);
     }
     let error = failed(e);
     match e.code {

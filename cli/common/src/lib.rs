@@ -21,3 +21,4 @@ pub mod stored_name;
 pub mod table;
 pub mod tls;
 pub mod values;
+mod wrong_port;

@@ -17,7 +17,7 @@ pub(super) const HELP: &str =
     "start a cluster with `tidemill up`, or give its address with --server or TIDEMILL_SERVER";
 
 /// A connection that succeeds within this time needs no message.
-const QUIET: Duration = Duration::from_millis(500);
+pub(super) const QUIET: Duration = Duration::from_millis(500);
 /// Time limit of the TCP probe.
 const PROBE: Duration = Duration::from_secs(1);
 /// Extra patience for a server that accepts connections.
@@ -48,9 +48,13 @@ pub(super) async fn report(config: &ClientConfig) -> Infallible {
     std::future::pending().await
 }
 
+pub(super) fn without_scheme(server: &str) -> &str {
+    server.split_once("://").map_or(server, |(_, address)| address).trim_end_matches('/')
+}
+
 /// The address and why it accepts no connection, or `None` if it does.
 async fn failure(server: &str) -> Option<String> {
-    let address = server.split_once("://").map_or(server, |(_, address)| address).trim_end_matches('/');
+    let address = without_scheme(server);
     let why = match timeout(PROBE, TcpStream::connect(address)).await {
         Ok(Ok(_)) => return None,
         Ok(Err(e)) if e.raw_os_error().is_some() => e.kind().to_string(),

@@ -1,7 +1,7 @@
 //! How the CLI verifies brokers and authenticates: flags, variables and the settings of a context.
 
 use std::{
-    path::Path,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
 
@@ -33,6 +33,15 @@ impl ClientSettings {
         Ok(all)
     }
 
+    fn tls(&self) -> ClientTls {
+        let file = |path: &Option<PathBuf>| path.clone().map(Pem::File);
+        ClientTls {
+            ca: file(&self.ca_file),
+            certificate: file(&self.cert_file).zip(file(&self.key_file)),
+            server_name: self.tls_server_name.clone(),
+        }
+    }
+
     /// The settings in effect with absolute paths, for a context.
     pub fn to_save(global: &Global) -> Result<Self, CliError> {
         let mut all = Self::merged(global, Self::from_env())?;
@@ -50,21 +59,30 @@ pub fn of(global: &Global) -> Result<Security, CliError> {
     let all = ClientSettings::merged(global, ClientSettings::from_env())?;
     if all == ClientSettings::default() {
         let role = Dialer::to(Role::Broker);
-        let is_https = global.server.iter().any(|server| server.starts_with("https://"));
         let security = Security::default();
-        return Ok(if is_https && !role.is_encrypted() { security } else { security.dialer(role) });
+        return Ok(if is_https(global) && !role.is_encrypted() { security } else { security.dialer(role) });
     }
     HAS_CREDENTIALS.store(all.credentials() != "none", Ordering::Relaxed);
-    let security = Security::default().tls(ClientTls {
-        ca: all.ca_file.map(Pem::File),
-        certificate: all.cert_file.map(Pem::File).zip(all.key_file.map(Pem::File)),
-        server_name: all.tls_server_name,
-    });
+    let security = Security::default().tls(all.tls());
     Ok(match (all.token, all.token_file) {
         (Some(token), _) => security.token(token.0),
         (None, Some(path)) => security.token_file(path),
         (None, None) => security,
     })
+}
+
+fn is_https(global: &Global) -> bool {
+    global.server.iter().any(|server| server.starts_with("https://"))
+}
+
+/// Opens connections with the TLS settings of [`of`]. `None` if they are invalid, which the client reports.
+pub(super) fn dialer(global: &Global) -> Option<Dialer> {
+    let all = ClientSettings::merged(global, ClientSettings::from_env()).ok()?;
+    let role = Dialer::to(Role::Broker);
+    if all == ClientSettings::default() && (role.is_encrypted() || !is_https(global)) {
+        return Some(role);
+    }
+    Dialer::with_tls(&all.tls()).ok()
 }
 
 /// Whether this process has connected as a user, who sees only what its grants allow.

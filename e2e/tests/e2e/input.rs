@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tidemill_client::{Client, ClientConfig, v1};
-use tidemill_e2e::{Cluster, Finished, Options, binary, program, run, tidemill};
+use tidemill_e2e::{Cluster, Finished, Options, binary, free, program, run, tidemill};
 
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -224,6 +224,22 @@ fn an_unreachable_server_is_reported_while_the_command_retries() -> Result<()> {
     let first = first.context("no output")??;
     ensure!(first.starts_with(&format!("warning: cannot connect to {address}")) && still_retrying, "{first}");
     Ok(())
+}
+
+#[test]
+fn a_port_of_another_protocol_is_named_before_the_timeout() -> Result<()> {
+    let [kafka, amqp, sqs] = [free()?, free()?, free()?];
+    let flags = [format!("--kafka={kafka}"), format!("--amqp={amqp}"), format!("--sqs={sqs}")];
+    let options = Options { bookies: 1, processes: false, ..Options::default() };
+    let mut cluster = Cluster::with_args(options, &flags.each_ref().map(String::as_str), &[])?;
+    for (address, kind) in [(kafka, "a Kafka port"), (amqp, "an AMQP port"), (sqs, "an HTTP/1 port")] {
+        let done = tidemill(&["topic", "list", "--timeout=1h", &format!("--server={address}")], b"", LIMIT)?;
+        fails(&done, 5, &format!("{address} is {kind}"))?;
+    }
+    // One right address is enough.
+    let both = format!("--server={kafka},{}", cluster.server());
+    tidemill(&["topic", "list", "--timeout=80s", &both], b"", LIMIT)?.ok()?;
+    cluster.stop()
 }
 
 #[test]
