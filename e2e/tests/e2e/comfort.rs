@@ -55,6 +55,10 @@ fn a_context_names_the_cluster_and_the_shell_completes_its_topics() -> Result<()
     bash.args(["-c", script]).arg(binary()?).env("XDG_CONFIG_HOME", &home).env_remove("TIDEMILL_SERVER");
     assert_eq!(run(&mut bash, b"", LIMIT)?.ok()?.stdout, "orders\n");
 
+    ok("topic create archive -p 1")?;
+    let listed = ok("topic ls --no-headers")?;
+    assert!(listed.lines().filter_map(|line| line.split(' ').next()).eq(["archive", "orders"]), "{listed}");
+
     // This machine's own disk may be nearly full.
     let health = ok("cluster health")?;
     assert_eq!(health.lines().filter(|line| !line.contains("DiskFilling")).collect::<Vec<_>>(), ["healthy"]);

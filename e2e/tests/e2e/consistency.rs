@@ -195,6 +195,7 @@ fn every_command_shows_the_same_state() -> Result<()> {
         }
     }
     assert_eq!(json(&cluster, "group describe q")?["lag"], 1);
+    assert_eq!(json(&cluster, "group list")?[0]["lag"], 1);
     assert_eq!(stdout(&cluster, "queue list --sort name -o name")?, "q\n");
 
     stdout(&cluster, "topic create gone")?;

@@ -22,7 +22,7 @@ use crate::{
 /// Below `tidemill group`.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List consumer groups.
+    /// List consumer groups with their lag.
     List(GroupListArgs),
     /// Show a group's members, assignments, committed offsets, lag and dead letters.
     Describe {

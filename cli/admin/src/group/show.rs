@@ -1,6 +1,6 @@
 //! `group list`, `group describe`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use tidemill_cli_common::{
     output,
     table::{self, Output, Row},
 };
-use tidemill_client::{Client, v1};
+use tidemill_client::{Client, ClientError, v1};
 use tidemill_types::text::escape;
 
 use super::{dead_letters, retention};
@@ -17,53 +17,85 @@ use crate::{progress, queue};
 
 /// Queues that `list` describes at once.
 const CONCURRENCY: usize = 16;
+/// The most rows that a broker returns in one page of statistics.
+const PAGE_ROWS: u32 = 1_000;
 
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
     let mut all = client.groups().list().await?;
+    let mut lags = BTreeMap::new();
     if form != Output::Name {
-        use_states_of_queues(client, &mut all.groups).await;
+        match Box::pin(lags_of_streams(client)).await {
+            Ok(of_streams) => lags = of_streams,
+            Err(e) => output::note(&format!("warning: the lag is missing: {e}")),
+        }
+        lags.extend(use_states_of_queues(client, &mut all.groups).await);
     }
     if !all.missing.is_empty() {
         let n = all.missing.len();
         output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
     }
-    let rows = all
-        .groups
-        .iter()
-        .map(|g| Row {
-            name: g.name.clone(),
-            columns: vec![
-                g.name.clone(),
-                g.state.clone(),
-                g.members.to_string(),
-                g.offsets.to_string(),
-                g.assignor.clone(),
-            ],
-            wide: vec![g.epoch.to_string(), g.coordinator.clone()],
-            json: json_of(g),
-        })
-        .collect();
-    table::print(form, &["GROUP", "STATE", "MEMBERS", "OFFSETS", "ASSIGNOR"], &["EPOCH", "COORDINATOR"], rows)
+    // Scripts cut tables, so the lag is the last column of both.
+    let is_wide = form == Output::Wide;
+    let mut heads = vec!["GROUP", "STATE", "MEMBERS", "OFFSETS", "ASSIGNOR"];
+    heads.extend((!is_wide).then_some("LAG"));
+    let row = |g: &v1::GroupSummary| {
+        let lag = lags.get(&g.name).copied();
+        let shown_lag = lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string());
+        let mut columns = vec![
+            g.name.clone(),
+            g.state.clone(),
+            g.members.to_string(),
+            g.offsets.to_string(),
+            g.assignor.clone(),
+        ];
+        columns.extend((!is_wide).then(|| shown_lag.clone()));
+        let wide = vec![g.epoch.to_string(), g.coordinator.clone(), shown_lag];
+        Row { name: g.name.clone(), columns, wide, json: json_of(g, lag) }
+    };
+    table::print(form, &heads, &["EPOCH", "COORDINATOR", "LAG"], all.groups.iter().map(row).collect())
 }
 
-/// A queue that a manifest declares is listed as a group, whose coordinator does not know its state.
-async fn use_states_of_queues(client: &Client, groups: &mut [v1::GroupSummary]) {
+/// The lag of each group that is not a queue, where it is known.
+async fn lags_of_streams(client: &Client) -> Result<BTreeMap<String, u64>, ClientError> {
+    let mut lags = BTreeMap::new();
+    let mut query = v1::ListQuery { sort_by: "name".to_owned(), limit: PAGE_ROWS, ..Default::default() };
+    loop {
+        let request = v1::ListGroupStatisticsRequest { query: Some(query.clone()), topic: String::new() };
+        let page = client.admin().group_statistics(request).await?;
+        lags.extend(page.groups.into_iter().filter_map(|group| Some((group.name, group.lag?))));
+        query.offset = query.offset.saturating_add(PAGE_ROWS);
+        if page.summary.is_none_or(|summary| summary.total <= query.offset) {
+            return Ok(lags);
+        }
+    }
+}
+
+/// A queue that a manifest declares is listed as a group, whose coordinator does not know its state. Returns the lags of those.
+async fn use_states_of_queues(client: &Client, groups: &mut [v1::GroupSummary]) -> Vec<(String, u64)> {
     let queues: BTreeSet<String> = match queue::state::all(client).await {
         Ok(queues) => queues.into_iter().map(|queue| queue.name).collect(),
-        Err(e) => return output::note(&format!("warning: the states of queues are missing: {e}")),
+        Err(e) => {
+            output::note(&format!("warning: the states of queues are missing: {e}"));
+            return Vec::new();
+        }
     };
     let of_queues = groups.iter_mut().filter(|group| queues.contains(&group.name));
     stream::iter(of_queues)
-        .for_each_concurrent(CONCURRENCY, |group| async move {
-            group.state = queue::state::of_group(client, &group.name).await.0;
+        .map(|group| async move {
+            let (state, lag) = queue::state::of_group(client, &group.name).await;
+            group.state = state;
+            Some((group.name.clone(), lag?))
         })
-        .await;
+        .buffer_unordered(CONCURRENCY)
+        .filter_map(std::future::ready)
+        .collect()
+        .await
 }
 
-fn json_of(g: &v1::GroupSummary) -> Value {
+fn json_of(g: &v1::GroupSummary, lag: Option<u64>) -> Value {
     json!({
         "name": g.name, "state": g.state, "members": g.members, "offsets": g.offsets, "assignor": g.assignor,
-        "epoch": g.epoch, "coordinator": g.coordinator,
+        "epoch": g.epoch, "coordinator": g.coordinator, "lag": lag,
     })
 }
 

@@ -39,7 +39,7 @@ impl TopicListArgs {
 /// `tidemill group list`.
 #[derive(Debug, Args)]
 pub struct GroupListArgs {
-    /// Show lag and commit rates. Every other option except --output implies this.
+    /// Show commit rates, and the largest lag first. Every other option except --output implies this.
     #[arg(long)]
     stats: bool,
     /// Column that orders the rows. [default: lag]

@@ -214,7 +214,11 @@ fn config_text(t: &v1::Topic) -> String {
     pairs.join(" ")
 }
 
-fn print(form: Output, topics: Vec<v1::Topic>) -> Result<(), CliError> {
+fn print(form: Output, mut topics: Vec<v1::Topic>) -> Result<(), CliError> {
+    // The other forms are for programs, which may rely on the order of creation.
+    if matches!(form, Output::Table | Output::Wide) {
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+    }
     let rows = topics
         .into_iter()
         .map(|t| Row {

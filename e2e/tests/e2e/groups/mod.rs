@@ -89,6 +89,11 @@ fn a_group_reads_each_line_once_and_goes_on_where_it_was() -> Result<()> {
     ensure!(lag(&cluster)? == Some(5));
     let two = at(&cluster, &["consume", "orders", "--group=billing", "--max=2"], b"")?.ok()?.stdout;
     ensure!(two.lines().count() == 2 && lag(&cluster)? == Some(3), "{two}");
+    ensure!(json(&cluster, &["group", "list"])?[0]["lag"] == 3);
+    for form in ["--output=table", "--output=wide"] {
+        let table = at(&cluster, &["group", "list", form], b"")?.ok()?.stdout;
+        ensure!(table.lines().filter_map(|line| line.rsplit(' ').next()).eq(["LAG", "3"]), "{table}");
+    }
     let three = at(&cluster, &["consume", "orders", "--group=billing", "--until-end"], b"")?.ok()?.stdout;
     let all: BTreeSet<&str> = two.lines().chain(three.lines()).collect();
     ensure!(all == BTreeSet::from(["a", "b", "c", "d", "e"]), "{all:?}");
