@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, sync::LazyLock};
 
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{
+    ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
 use clap_complete::Shell;
 use tidemill_cli_admin::{
     admin, cluster, exchange, group, ledger, manifest, mirror, offload, policy, queue, schema, stats, tenant,
@@ -56,12 +59,25 @@ pub(crate) fn command() -> clap::Command {
 /// for one that would be misread.
 pub(crate) fn parse() -> Result<(Cli, ArgMatches), CliError> {
     let mut definition = command();
-    let matches = definition.get_matches_mut();
+    let matches = definition
+        .try_get_matches_from_mut(std::env::args_os())
+        .unwrap_or_else(|error| with_server_tip(error).exit());
     output::warn(crate::ambiguous::check(&definition, &matches)?);
     match Cli::from_arg_matches(&matches) {
         Ok(cli) => Ok((cli, matches)),
         Err(e) => e.format(&mut command()).exit(),
     }
+}
+
+/// Users of Kafka's tools type their flag for the brokers' address.
+fn with_server_tip(mut error: clap::Error) -> clap::Error {
+    const KAFKA_FLAGS: [&str; 3] = ["--bootstrap-server", "--bootstrap-servers", "--broker-list"];
+    const TIP: &str = "use --server with a broker's gRPC address (port 7450 by default), not its Kafka port";
+    let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else { return error };
+    if error.kind() == ErrorKind::UnknownArgument && KAFKA_FLAGS.contains(&flag.as_str()) {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![TIP.into()]));
+    }
+    error
 }
 
 /// The commands.
@@ -292,6 +308,20 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn kafkas_flag_for_the_brokers_gets_a_tip() {
+        for (line, has_tip) in [
+            ("tidemill --bootstrap-server h:9092 topic list", true),
+            ("tidemill topic list --bootstrap-server=h:9092", true),
+            ("tidemill consume t --bootstrap-servers h:9092", true),
+            ("tidemill topic list --colour", false),
+        ] {
+            let error = with_server_tip(command().try_get_matches_from(line.split(' ')).unwrap_err());
+            assert_eq!(error.to_string().contains("tip: use --server"), has_tip, "{line}: {error}");
+            assert_eq!(error.exit_code(), 2, "{line}");
+        }
     }
 
     #[test]

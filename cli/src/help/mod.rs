@@ -4,6 +4,7 @@ mod examples;
 mod overview;
 #[cfg(test)]
 mod reference;
+mod short;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +23,8 @@ Values:
 const GLOBAL_OPTIONS: &str = "`tidemill --help` lists the global options, such as --server.";
 
 pub(crate) fn complete(command: Command) -> Command {
-    overview::arrange(add_details(command, "")).after_help(format!("{VALUES}\n\n{}", example_section("")))
+    let command = add_details(command, "").mut_subcommand("up", short::shorten_up);
+    overview::arrange(command).after_help(format!("{VALUES}\n\n{}", example_section("")))
 }
 
 /// `path` is the command without the program's name, such as `topic create`.

@@ -143,6 +143,18 @@ fn global_options_are_shown_once_and_accepted_everywhere() {
 }
 
 #[test]
+fn up_has_a_short_help_that_names_the_long_one() {
+    let help = |flag| args::command().try_get_matches_from(["tidemill", "up", flag]).unwrap_err().to_string();
+    let (short, long) = (help("--help"), help("--help-all"));
+    assert_eq!(help("-h"), short);
+    assert!(short.contains("--data-dir <") && short.contains("`tidemill up --help-all`"), "{short}");
+    assert!(!short.contains("--mirror-from") && !short.contains("Tiered storage:"), "{short}");
+    for flag in visible(args::command().find_subcommand("up").unwrap()).filter_map(Arg::get_long) {
+        assert!(long.contains(&format!("--{flag}")), "{flag}");
+    }
+}
+
+#[test]
 fn hidden_forms_still_parse() {
     for line in [
         "describe topic orders",

@@ -11,8 +11,9 @@ use tidemill_e2e::tidemill;
 use super::{LIMIT, for_each_release};
 
 fn help(command: &str) -> Result<String> {
-    let args: Vec<&str> = command.split_whitespace().chain(["--help"]).collect();
-    Ok(tidemill(&args, b"", LIMIT)?.ok().with_context(|| format!("tidemill {command} --help"))?.stdout)
+    let flag = if command == "up" { "--help-all" } else { "--help" };
+    let args: Vec<&str> = command.split_whitespace().chain([flag]).collect();
+    Ok(tidemill(&args, b"", LIMIT)?.ok().with_context(|| format!("tidemill {command} {flag}"))?.stdout)
 }
 
 /// The flags and aliases that a help page defines. A flag that a description merely mentions does not count.
