@@ -2,7 +2,7 @@
 
 import { read } from "./api.js";
 import { h } from "./dom.js";
-import { clock, count } from "./format.js";
+import { bytes, clock, count } from "./format.js";
 
 /** The chart of a backlog has this many values, each for this long. */
 const [SLOTS, SLOT_MS] = [120, 5_000];
@@ -17,20 +17,32 @@ function shape(tag, attributes, ...children) {
   return element;
 }
 
+/** The end of the value axis: a round number from `peak` on, whose half is round too. */
+function axisEnd(peak, format) {
+  const least = Math.max(peak, 2);
+  if (format === bytes) return 2 ** Math.ceil(Math.log2(least));
+  const unit = 10 ** Math.floor(Math.log10(least));
+  return unit * [1, 2, 4, 6, 8, 10].find((n) => n * unit >= least);
+}
+
+/** Labels at even distances. They are not part of the drawing, which is stretched. */
+const axis = (name, labels) => h("div", { class: `axis ${name}`, "aria-hidden": "true" }, labels.map((label) => h("span", {}, label)));
+
 /**
- * A chart whose newest sample is at the right edge. A null value is a gap. With `times`, pointing at a sample shows its time and values.
+ * A chart whose newest sample is at the right edge. A null value is a gap. Pointing at a sample shows its time and values.
  * @param {{title: string, names: string[], format: (value: number | null) => string, samples: (number | null)[][], range: string,
- *   times?: string[]}} options
+ *   times: string[]}} options
  */
-export function chart({ title, names, format, samples, range, times = [] }) {
+export function chart({ title, names, format, samples, range, times }) {
   const slots = Math.max(2, samples.length);
-  const top = Math.max(0, ...samples.flat());
+  const peak = Math.max(0, ...samples.flat());
+  const top = axisEnd(peak, format);
   const x = (n) => slots - samples.length + n;
   const describe = (values) => names.map((name, i) => `${name} ${format(values?.[i] ?? null)}`.trim());
   const latest = describe(samples.at(-1));
   const lines = names.flatMap((_, i) => {
     const runs = [[]];
-    samples.forEach((values, n) => (values[i] == null ? runs.push([]) : runs.at(-1).push(`${x(n)},${98 - (90 * values[i]) / (top || 1)}`)));
+    samples.forEach((values, n) => (values[i] == null ? runs.push([]) : runs.at(-1).push(`${x(n)},${100 - (100 * values[i]) / top}`)));
     // The last point is doubled, so that a single value shows as a dot.
     return runs.filter((run) => run.length > 0).map((run) => shape("polyline", { points: [...run, run.at(-1)].join(" "), class: `series-${i}` }));
   });
@@ -40,8 +52,12 @@ export function chart({ title, names, format, samples, range, times = [] }) {
   });
   const attributes = { viewBox: `0 0 ${slots - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `${title}: ${latest.join(", ")}` };
   const legend = h("div", {}, latest.map((text, i) => h("span", { class: `series-${i}` }, text)));
-  const scale = h("p", { class: "muted" }, h("span", {}, range), h("span", {}, `peak ${format(top)}`));
-  return h("figure", {}, h("figcaption", {}, h("strong", {}, title), legend), shape("svg", attributes, ...lines, ...columns), scale);
+  const scale = h("p", { class: "muted" }, h("span", {}, range), h("span", {}, `peak ${format(peak)}`));
+  const grid = [0, 50].map((y) => shape("line", { x2: slots - 1, y1: y, y2: y }));
+  const ticks = times.length < 3 ? times : [times[0], times[Math.floor(times.length / 2)], times.at(-1)];
+  const plot = h("div", { class: "plot" },
+    axis("values", [top, top / 2, 0].map(format)), shape("svg", attributes, ...grid, ...lines, ...columns), axis("times", ticks));
+  return h("figure", {}, h("figcaption", {}, h("strong", {}, title), legend), plot, scale);
 }
 
 /** @param {(number | null)[]} values The oldest first. */

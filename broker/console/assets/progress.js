@@ -1,6 +1,6 @@
 // The failures and stalls of applications. Names and errors come from users' programs, so they only become text nodes.
 
-import { h, link, muted, numeric, section, table } from "./dom.js";
+import { h, href, link, muted, numeric, section, table } from "./dom.js";
 import { age, count, duration, some, visible } from "./format.js";
 
 /** A shorter time without progress is only the time between two commits. */
@@ -16,6 +16,16 @@ export const userText = (text) => text && h("bdi", {}, visible(text));
 /** @param {number | null} ms */
 export const stalled = (ms) => (ms >= NOTABLE_STALL_MS ? duration(ms) : "");
 
+/** Whether the consumer of a group's partition gets nowhere. */
+export const isStalled = (p) => p.client != null && p.stalledMs >= NOTABLE_STALL_MS;
+
+/** A link that opens the record at `offset` of a partition, or its oldest one. */
+export function recordLink({ topic, partition }, offset, text = offset == null ? "oldest" : `offset ${offset}`) {
+  const url = new URL(href("topics", topic), location.href);
+  for (const [name, value] of Object.entries({ partition, from: offset ?? "earliest", open: true })) url.searchParams.set(name, value);
+  return h("a", { href: url.pathname + url.search }, text);
+}
+
 function failureCells(failures) {
   if (!failures) return [0, "", ""];
   return [count(failures.count), `${age(failures.lastMs)} ago`, failures.lastError ? userText(failures.lastError) : h("span", { class: "muted" }, "not given, or hidden from you")];
@@ -28,7 +38,7 @@ export const trendOrStuck = (trend, isStuck) => (isStuck ? warn("stuck") : trend
 export function partitionTrend(p) {
   if (p.paused) return "paused";
   if (p.failures) return warn("failing");
-  return p.client != null && p.stalledMs >= NOTABLE_STALL_MS ? warn("stalled") : p.trend;
+  return isStalled(p) ? warn("stalled") : p.trend;
 }
 
 /** A handler that hangs stalls its partition without a failure. */
@@ -37,8 +47,8 @@ export const isGroupStuck = ({ failing, longestStallMs }) => failing.length > 0 
 export function groupFailures({ failing, failingTotal, members }) {
   const failed = members.filter((m) => m.failures);
   return failing.length + failed.length > 0 && section("Failures",
-    failing.length > 0 && table(["Failing partition", numeric("No progress for"), ...failureHeads()],
-      failing.map((p) => [place(p), duration(p.stalledMs), ...failureCells(p.failures)])),
+    failing.length > 0 && table(["Failing partition", "Next record", numeric("No progress for"), ...failureHeads()],
+      failing.map((p) => [place(p), recordLink(p, p.committed), duration(p.stalledMs), ...failureCells(p.failures)])),
     failingTotal > failing.length && muted(`${some(failingTotal, "partition")} are failing in all.`),
     failed.length > 0 && table(["Member", ...failureHeads()], failed.map((m) => [userText(m.client), ...failureCells(m.failures)])));
 }
@@ -53,7 +63,7 @@ export function queueProgress(work) {
   if (work.failures) workers.unshift([h("span", { class: "muted" }, "All workers"), ...failureCells(work.failures)]);
   return partitions.length + workers.length > 0 && section("Progress",
     partitions.length > 0 && table(["Partition", numeric("No progress for"), numeric("Worst message"), ...failureHeads()],
-      partitions.map((p) => [place(p), duration(p.stalledMs), p.offset != null && `offset ${p.offset}`, ...failureCells(p.failures)])),
+      partitions.map((p) => [place(p), duration(p.stalledMs), p.offset != null && recordLink(p, p.offset), ...failureCells(p.failures)])),
     workers.length > 0 && table(["Worker", ...failureHeads()], workers));
 }
 

@@ -161,8 +161,11 @@ function decodedPart(name, load, file) {
     (error) => problem(`The ${name} is not decoded: ${visible(error.message)}`));
 }
 
+/** Reads the whole of a record of `row.topic`. */
+const loader = ({ topic, topicId = "", partition, offset }) => (more) => readWhole("record", { name: topic, topicId, partition, offset, ...more });
+
 /** A dialog is not replaced when the list behind it refreshes, and closing it frees the record. */
-async function openWhole(row, load) {
+export async function openWhole(row, load = loader(row)) {
   const [title, content] = [`Record ${row.partition}/${row.offset}`, h("div", {}, muted("Loading…"))];
   const close = h("button", { type: "button", click: () => dialog.close() }, "Close");
   const dialog = h("dialog", { class: "whole", "aria-label": title, close: () => dialog.remove() },
@@ -185,8 +188,8 @@ async function openWhole(row, load) {
  * @param {any} row @param {{load?: (parameters?: object) => Promise<any>}} [options]
  */
 export function record(row, options) {
-  const { key, value, deadLetter: dead, topic, topicId = "", partition, offset } = row;
-  const load = options?.load ?? (topic == null ? null : (more) => readWhole("record", { name: topic, topicId, partition, offset, ...more }));
+  const { key, value, deadLetter: dead, topic, partition, offset } = row;
+  const load = options?.load ?? (topic == null ? null : loader(row));
   const place = `${partition}/${offset}`;
   const identity = `${topic ?? ""}/${place}`;
   return h("details", {},

@@ -3,7 +3,7 @@
 import { act } from "./api.js";
 import { code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
 import { count, some } from "./format.js";
-import { defaultsParameter, defaultsToggle, record } from "./record.js";
+import { defaultsParameter, defaultsToggle, openWhole, record } from "./record.js";
 
 /** A search pauses at this many matches, and following drops the oldest records beyond it. */
 const KEPT = 500;
@@ -73,6 +73,14 @@ export function browser(name) {
     }
     activity = null;
     draw();
+    openLinked();
+  }
+
+  /** A link from a group or a queue asks for the first record of its page. */
+  function openLinked() {
+    if (!remembered("open")) return;
+    remember({ open: false });
+    if (rows.length > 0) openWhole({ ...rows.at(-1), topic: name, topicId: last.topicId });
   }
 
   function start(direction) {

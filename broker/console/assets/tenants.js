@@ -14,6 +14,15 @@ function usage({ used, limit }, format) {
 
 const patterns = (all) => (all.length > 0 ? all.map((pattern) => h("div", {}, code(pattern))) : h("span", { class: "muted" }, "none"));
 
+const LIMITS = [
+  ["Partitions", (t) => usage(t.partitions, count)],
+  ["Queues", (t) => usage(t.queues, count)],
+  ["On bookies", (t) => usage(t.storedBytes, bytes)],
+  ["Topic names", (t) => patterns(t.topicPatterns)],
+  ["Queue names", (t) => patterns(t.queuePatterns)],
+  ["User names", (t) => patterns(t.userPatterns)],
+];
+
 /** The share of the bytes with known zones that crossed them. */
 function crossZone(counts) {
   const known = counts.bytes - counts.unknownZoneBytes;
@@ -35,6 +44,7 @@ function report(t) {
   return [
     missingBrokers(t.missing),
     t.unmeasuredPartitions > 0 && problem(`The sizes are incomplete: they lack ${some(t.unmeasuredPartitions, "partition")}.`),
+    section("Limits", facts(LIMITS.map(([name, cell]) => [name, cell(t.limits)])), t.limits.managed && muted("The operator manages these limits.")),
     section("All topics and queues",
       table([...trafficHeads(), ...sizeHeads()], [[...traffic(t.total), ...sizes(t.total)]]),
       muted(`Rates cover the last ${duration(t.recentMs)}. Sizes are those of one replica.`),
@@ -63,8 +73,7 @@ export function tenants() {
     load: (state) => read("tenants", state),
     everyMs: TENANTS_MS,
     heads: ["Name", numeric("Partitions"), numeric("Queues"), numeric("On bookies"), "Topic names", "Queue names", "User names", "Managed by"],
-    row: (t) => [link("tenants", t.name), usage(t.partitions, count), usage(t.queues, count), usage(t.storedBytes, bytes),
-      patterns(t.topicPatterns), patterns(t.queuePatterns), patterns(t.userPatterns), t.managed && "the operator"],
+    row: (t) => [link("tenants", t.name), ...LIMITS.map(([, cell]) => cell(t)), t.managed && "the operator"],
     empty: ["There are no tenants yet. Create one with ", code("tidemill tenant set shop --names 'shop-*' --max-partitions 200"), "."],
   });
 }

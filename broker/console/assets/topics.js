@@ -73,6 +73,11 @@ function protection(config) {
     && muted("This topic has deletion protection. It cannot be deleted or truncated, and refuses settings that delete records sooner.");
 }
 
+function goTo(records) {
+  records.scrollIntoView();
+  records.querySelector("input").focus({ preventScroll: true });
+}
+
 /** @param {string} name */
 export function topic(name) {
   const state = { page: 0 };
@@ -80,11 +85,12 @@ export function topic(name) {
     p.error && h("span", { class: "bad" }, p.error)];
   const details = live(() => read("topic", { name, ...state }), (t) => [
     topicSchemas(t.schemas),
-    section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
-      pager(state, t.total, details.refresh)),
     section("Configuration", ownership(t.owner) ?? changeSetting("topic", name, details.refresh), readOnly(t.config), protection(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
+    section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
+      pager(state, t.total, details.refresh)),
   ]);
   const records = browser(name);
-  return [actions(sendRecord(name, records.load)), records, groupsOf(name), queuesOf(name), details];
+  const browse = h("button", { click: () => goTo(records) }, "Go to the records");
+  return [actions(browse, sendRecord(name, records.load)), groupsOf(name), queuesOf(name), details, records];
 }

@@ -29,10 +29,24 @@ fn usage(row: &UsageRow) -> Value {
     })
 }
 
+fn limits(TenantStatus { tenant, usage, .. }: &TenantStatus) -> Value {
+    json!({
+        "name": tenant.name,
+        "managed": tenant.managed,
+        "topicPatterns": texts(&tenant.topics),
+        "queuePatterns": texts(&tenant.queues),
+        "userPatterns": texts(&tenant.users),
+        "partitions": { "used": usage.partitions, "limit": tenant.limits.partitions },
+        "queues": { "used": usage.queues, "limit": tenant.limits.queues },
+        "storedBytes": { "used": usage.stored_bytes, "limit": tenant.limits.stored_bytes },
+    })
+}
+
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (statistics, tenants) = (call.broker.statistics(), call.broker.tenants());
     let report = statistics.describe_tenant(&call.ctx, tenants, call.text("name")).await?;
     Ok(json!({
+        "limits": limits(&report.status),
         "total": usage(&report.total),
         "topics": report.topics.iter().map(usage).collect::<Vec<_>>(),
         "omittedTopics": report.omitted_topics,
@@ -49,17 +63,5 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let all = call.broker.tenants().list_tenants(&call.ctx).await?;
     let (tenants, total) = call.page(all, |status| status.tenant.name.as_str())?;
-    let row = |TenantStatus { tenant, usage, .. }: &TenantStatus| {
-        json!({
-            "name": tenant.name,
-            "managed": tenant.managed,
-            "topicPatterns": texts(&tenant.topics),
-            "queuePatterns": texts(&tenant.queues),
-            "userPatterns": texts(&tenant.users),
-            "partitions": { "used": usage.partitions, "limit": tenant.limits.partitions },
-            "queues": { "used": usage.queues, "limit": tenant.limits.queues },
-            "storedBytes": { "used": usage.stored_bytes, "limit": tenant.limits.stored_bytes },
-        })
-    };
-    Ok(json!({ "rows": tenants.iter().map(row).collect::<Vec<_>>(), "total": total }))
+    Ok(json!({ "rows": tenants.iter().map(limits).collect::<Vec<_>>(), "total": total }))
 }
