@@ -216,6 +216,7 @@ run_docs() {
     "$python" -m unittest discover --quiet --start-directory examples/check
     if (($# == 0)); then
         "$python" examples/check/compose.py "$tidemill"
+        "$python" examples/check/runbooks.py "$tidemill"
         # The pages in the order of the table of contents, up to the reference.
         local pages
         mapfile -t pages < <(sed -n '/^# Reference$/q; s|.*](\(.*\))$|docs/\1|p' docs/SUMMARY.md)

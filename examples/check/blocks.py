@@ -15,6 +15,8 @@ from cluster import CheckError
 PROSE = {"text", "mermaid", "promql"}
 # The markers of blocks that need Kubernetes or several machines, each with the language that it allows.
 UNCHECKED = {"fragment": "yaml", "not run: deployment": "sh"}
+# The markers `cure: NAME` that runbooks.py runs, in this order.
+CURES = ("slow-bookie", "lost-bookie", "bucket")
 # The commands that a block may contain without being run.
 NOT_RUN = re.compile(
     r"(git clone|cd|export PATH=\S+|cargo (build|install|test|xtask)|(python3? -m )?pip install|python3 -m venv"
@@ -82,7 +84,7 @@ def check_static(block: Block, root: Path) -> None:
     elif marker in UNCHECKED:
         if block.language != UNCHECKED[marker]:
             raise CheckError(f"the marker {marker!r} is only for {UNCHECKED[marker]} blocks")
-    elif marker != "output":
+    elif marker not in ("output", *(f"cure: {name}" for name in CURES)):
         raise CheckError(f"unknown marker {marker!r}; examples/README.md lists the markers")
 
 

@@ -63,15 +63,6 @@ def expressions() -> list[str]:
     return found + sorted(in_alerts - {"tidemill_broker_group_dead_letters_total"})
 
 
-def check_runbooks() -> None:
-    """Require a section of the runbook for every alert."""
-    runbook = (ROOT / "docs/ops/alerts.md").read_text()
-    rules = RULES + (CHART / "templates/metrics.yaml").read_text()
-    for alert in re.findall(r"alert: (\w+)", rules):
-        if f"## {alert}\n" not in runbook or f"alerts.md#{alert.lower()}\n" not in rules:
-            raise CheckError(f"{alert} does not link to its section of docs/ops/alerts.md")
-
-
 def configure(folder: Path, targets: dict[str, list[str]]) -> Path:
     """Write the configuration of Prometheus, with the labels that the PodMonitor adds."""
     (folder / "rules.yaml").write_text(re.sub(r" +for: \w+\n", "", RULES))
@@ -142,7 +133,6 @@ def provoke(cluster: Cluster, source: Cluster, prometheus: str, folder: Path) ->
 
 def main() -> None:
     """Check with the binary that the command line names."""
-    check_runbooks()
     subprocess.run(["promtool", "test", "rules", str(ROOT / "examples/check/alert_tests.yml")], check=True)
     binary = Path(sys.argv[1])
     with tempfile.TemporaryDirectory() as name:

@@ -121,7 +121,7 @@ spec:
             severity: warning
           annotations:
             summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorhasnoleader
+            runbook_url: {{ $docs }}docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
@@ -129,14 +129,14 @@ spec:
             severity: warning
           annotations:
             summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorfails
+            runbook_url: {{ $docs }}docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
             summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorlacksrights
+            runbook_url: {{ $docs }}docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillBackupOverdue
           expr: max by (cluster_namespace, cluster_name) (tidemill_operator_backup_overdue) > 0
           for: 5m
@@ -144,7 +144,7 @@ spec:
             severity: warning
           annotations:
             summary: A scheduled backup of a Cluster's metadata has not succeeded. Its condition BackedUp has the cause.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemillbackupoverdue
+            runbook_url: {{ $docs }}docs/ops/restore.md#scheduled-backups-on-kubernetes
         - alert: TidemillTopicWillBePurged
           expr: >-
             max by (cluster_namespace, cluster_name, topic)
@@ -153,7 +153,7 @@ spec:
             severity: warning
           annotations:
             summary: The records of a deleted Topic will be purged. If Git still declares it, fix the sync now.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilltopicwillbepurged
+            runbook_url: {{ $docs }}docs/ops/kubernetes/conditions.md#a-deleted-topic-will-be-purged
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
@@ -161,7 +161,7 @@ spec:
             severity: warning
           annotations:
             summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
-            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilldefinitionsareold
+            runbook_url: {{ $docs }}docs/ops/kubernetes/conditions.md#the-operator-does-not-work
     {{- $rules := .Files.Get "alerts/cluster.yaml" | replace "runbook_url: " (printf "runbook_url: %s" $docs) }}
     {{- toYaml (fromYaml $rules).groups | nindent 4 }}
 {{- end }}

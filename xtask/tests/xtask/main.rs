@@ -10,6 +10,7 @@ mod links;
 mod packages;
 mod profiles;
 mod redirects;
+mod runbooks;
 mod safety;
 mod tested_clients;
 mod version;
