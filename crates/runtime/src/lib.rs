@@ -41,6 +41,8 @@ mod opaque;
 pub mod open_files;
 #[cfg(feature = "server")]
 mod pace;
+#[cfg(feature = "server")]
+pub mod quarantine;
 pub mod reload;
 pub mod retry;
 #[cfg(feature = "server")]

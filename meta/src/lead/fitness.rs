@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_runtime::quarantine::{Policy, Quarantine};
 use tidemill_types::MemberId;
 
 /// For this long, another broker must be able to write while one cannot. Brokers notice the start and the end of the same fault of
@@ -14,10 +15,6 @@ const CONFIRM_AFTER: Duration = Duration::from_secs(3);
 /// further one adds this much, up to [`MAX_CONFIRM_AFTER`].
 const CONFIRM_PER_BROKER: Duration = Duration::from_secs(2);
 const MAX_CONFIRM_AFTER: Duration = Duration::from_secs(30);
-/// The wait doubles at most this many times.
-const MAX_DOUBLINGS: u32 = 6;
-/// Failures are forgotten once a broker has worked for this long after its wait.
-const FORGET_AFTER: Duration = Duration::from_mins(5);
 
 /// The brokers that the planner avoids as long as there are others.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,30 +32,31 @@ struct Record {
     /// The first of the consecutive renewals that said that it cannot.
     cannot_write_since: Option<Duration>,
     is_unable: bool,
-    failures: u32,
-    /// The end of the wait after its last failure. `None` until it has recovered from that.
-    held_until: Option<Duration>,
+    quarantine: Quarantine,
 }
 
 impl Record {
-    /// One outage can show in several ways, and counts once.
-    fn fail(&mut self, now: Duration) {
-        let Some(held_until) = self.held_until.take() else { return };
-        self.failures = if now >= held_until + FORGET_AFTER { 1 } else { self.failures.saturating_add(1) };
+    fn fail(&mut self, policy: Policy, now: Duration) {
+        // The planner ends a wait by itself, so the broker has been in use since then.
+        if let Some(until) = self.quarantine.waits_until() {
+            self.quarantine.release(until.min(now));
+        }
+        self.quarantine.fail(policy, now);
     }
 }
 
 /// What the leader knows about each broker's ability to serve. It is not replicated.
 #[derive(Debug)]
 pub(crate) struct Fitness {
-    /// The wait of any broker that has just started.
-    settle: Duration,
+    policy: Policy,
     brokers: BTreeMap<MemberId, Record>,
 }
 
 impl Fitness {
+    /// `settle` is the wait of any broker that has just started.
     pub(crate) fn new(settle: Duration) -> Self {
-        Self { settle, brokers: BTreeMap::new() }
+        let policy = Policy { wait: settle, max_doublings: 6, forget_after: Duration::from_mins(5) };
+        Self { policy, brokers: BTreeMap::new() }
     }
 
     /// Forgets everything, for a new term.
@@ -68,8 +66,7 @@ impl Fitness {
 
     /// Records a broker's renewal. Returns whether the plan may have to change.
     pub(crate) fn renewed(&mut self, broker: MemberId, can_write: bool, now: Duration) -> bool {
-        let new = Record { held_until: Some(now), ..Record::default() };
-        let mut record = self.brokers.get(&broker).copied().unwrap_or(new);
+        let mut record = self.brokers.get(&broker).copied().unwrap_or_default();
         let changed = if can_write {
             self.can_write(broker, &mut record, now)
         } else {
@@ -82,13 +79,14 @@ impl Fitness {
     fn can_write(&self, broker: MemberId, record: &mut Record, now: Duration) -> bool {
         record.could_write = Some((record.could_write.map_or(now, |(first, _)| first), now));
         (record.cannot_write_since, record.is_unable) = (None, false);
-        if record.held_until.is_some() {
+        if !record.quarantine.is_failing() {
             return false;
         }
-        let wait = self.settle.saturating_mul(1 << record.failures.saturating_sub(1).min(MAX_DOUBLINGS));
-        record.held_until = Some(now.saturating_add(wait));
-        if record.failures > 1 {
-            tracing::warn!(member = %broker, failures = record.failures, ?wait, "a broker keeps failing; it waits before it gets partitions");
+        record.quarantine.start_wait(self.policy, now);
+        let failures = record.quarantine.failures();
+        if failures > 1 {
+            let wait = record.quarantine.waits_until().unwrap_or(now).saturating_sub(now);
+            tracing::warn!(member = %broker, failures, ?wait, "a broker keeps failing; it waits before it gets partitions");
         }
         true
     }
@@ -105,7 +103,7 @@ impl Fitness {
         }
         tracing::warn!(member = %broker, "a broker cannot write, and others can; moving its partitions");
         record.is_unable = true;
-        record.fail(now);
+        record.fail(self.policy, now);
         true
     }
 
@@ -121,17 +119,19 @@ impl Fitness {
     pub(crate) fn failed(&mut self, member: MemberId, now: Duration) {
         if let Some(record) = self.brokers.get_mut(&member) {
             (record.could_write, record.cannot_write_since, record.is_unable) = (None, None, false);
-            record.fail(now);
+            record.fail(self.policy, now);
         }
     }
 
     /// The input of the next plan. Brokers that are no longer members are forgotten.
     pub(crate) fn unfit(&mut self, is_member: impl Fn(MemberId) -> bool) -> Unfit {
         self.brokers.retain(|id, _| is_member(*id));
-        let repeated = self.brokers.iter().filter(|(_, record)| record.failures > 1);
+        let repeated = self.brokers.iter().filter(|(_, record)| record.quarantine.failures() > 1);
         Unfit {
             unable: self.brokers.iter().filter(|(_, record)| record.is_unable).map(|(id, _)| *id).collect(),
-            held_until: repeated.filter_map(|(id, record)| Some((*id, record.held_until?))).collect(),
+            held_until: repeated
+                .filter_map(|(id, record)| Some((*id, record.quarantine.waits_until()?)))
+                .collect(),
         }
     }
 }

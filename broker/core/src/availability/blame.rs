@@ -1,15 +1,17 @@
 //! Decides from probes whether this broker is the reason why its writes do not finish. Pure.
 
+use std::time::Duration;
+
 use tidemill_ledger::core::path::Path;
+use tidemill_runtime::quarantine::{Policy, Quarantine};
 
 /// The broker is stalled once this many more rounds have found it at fault than have cleared it.
 const ROUNDS_TO_STALL: u32 = 3;
-/// It returns after this many consecutive rounds that clear it.
-const ROUNDS_TO_RETURN: u32 = 4;
-/// Each further stall doubles that, at most this often. If its load was the cause, the probes succeed as soon as it has none.
-const MAX_DOUBLINGS: u32 = 4;
-/// Earlier stalls are forgotten after this many rounds without one, which take ten minutes.
-const ROUNDS_TO_FORGET: u32 = 120;
+/// The time that one round counts for, however long it took.
+const ROUND: Duration = Duration::from_secs(5);
+/// It returns after four consecutive rounds that clear it. If its load was the cause, the probes succeed as soon as it has none.
+const QUARANTINE: Policy =
+    Policy { wait: ROUND.saturating_mul(4), max_doublings: 4, forget_after: Duration::from_mins(10) };
 
 /// What one round knows about one bookie.
 #[derive(Clone, Copy, Debug)]
@@ -36,23 +38,22 @@ pub(super) enum Round {
 /// Turns rounds into a state that changes slowly.
 #[derive(Debug, Default)]
 pub(super) struct Blame {
-    is_stalled: bool,
-    /// Rounds towards the other state.
-    rounds: u32,
-    /// Its recent stalls that have ended, and the rounds until they are forgotten.
-    stalls: u32,
-    forgets_in: u32,
+    /// Rounds towards a stall.
+    suspicion: u32,
+    /// Advances by one [`ROUND`] at a time.
+    clock: Duration,
+    quarantine: Quarantine,
 }
 
 impl Blame {
     /// Whether other brokers should have its partitions.
     pub(super) fn is_stalled(&self) -> bool {
-        self.is_stalled
+        self.quarantine.is_out()
     }
 
     /// Whether the next round must probe in full.
     pub(super) fn has_suspicion(&self) -> bool {
-        self.is_stalled || self.rounds > 0
+        self.is_stalled() || self.suspicion > 0
     }
 
     /// Whether this broker is the reason why it cannot use a bookie.
@@ -61,7 +62,7 @@ impl Blame {
             // If writes are overdue nevertheless, the bookie's disk is slow for every broker.
             Path::Prompt => false,
             // These may be overload, so writes must suffer and another broker must do better.
-            Path::Slow | Path::Silent if !self.is_stalled => {
+            Path::Slow | Path::Silent if !self.is_stalled() => {
                 evidence.is_overdue && evidence.works_for_peer == Some(true)
             }
             // The same loss may keep the other brokers' responses away. A stalled broker has no writes to go by.
@@ -70,24 +71,22 @@ impl Blame {
     }
 
     pub(super) fn step(&mut self, round: Round) {
-        self.rounds = match (round, self.is_stalled) {
-            (Round::Unclear, _) => self.rounds,
-            (Round::AtFault, false) | (Round::Cleared, true) => self.rounds + 1,
-            (Round::Cleared, false) => self.rounds.saturating_sub(1),
-            (Round::AtFault, true) => 0,
-        };
-        if self.is_stalled {
-            if self.rounds >= ROUNDS_TO_RETURN << self.stalls {
-                let stalls = (self.stalls + 1).min(MAX_DOUBLINGS);
-                *self = Self { is_stalled: false, rounds: 0, stalls, forgets_in: ROUNDS_TO_FORGET };
-            }
-        } else if self.rounds >= ROUNDS_TO_STALL {
-            (self.is_stalled, self.rounds) = (true, 0);
-        } else if self.forgets_in > 0 {
-            self.forgets_in -= 1;
-        } else {
-            self.stalls = 0;
+        // A round without a result does not shorten the wait.
+        if round != Round::Unclear || !self.is_stalled() {
+            self.clock += ROUND;
         }
+        match round {
+            Round::AtFault if self.is_stalled() => self.quarantine.start_wait(QUARANTINE, self.clock),
+            Round::AtFault => self.suspicion += 1,
+            Round::Cleared => self.suspicion = self.suspicion.saturating_sub(1),
+            Round::Unclear => {}
+        }
+        if self.suspicion >= ROUNDS_TO_STALL {
+            self.suspicion = 0;
+            self.quarantine.fail(QUARANTINE, self.clock);
+            self.quarantine.start_wait(QUARANTINE, self.clock);
+        }
+        self.quarantine.release(self.clock);
     }
 }
 
@@ -97,7 +96,10 @@ mod tests {
 
     /// With a peer that does better, one that does not, and none.
     fn at_fault(is_stalled: bool, path: Path, is_overdue: bool) -> [bool; 3] {
-        let blame = Blame { is_stalled, ..Blame::default() };
+        let mut blame = Blame::default();
+        while blame.is_stalled() != is_stalled {
+            blame.step(AtFault);
+        }
         [Some(true), Some(false), None]
             .map(|works_for_peer| blame.is_at_fault(Evidence { path, is_overdue, works_for_peer }))
     }

@@ -7,6 +7,7 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use tidemill_runtime::quarantine::{Policy, Quarantine};
 use tidemill_types::{BookieId, EntryId, LedgerId};
 
 use super::path::Path;
@@ -18,14 +19,12 @@ const BEHIND_FOR: Duration = Duration::from_secs(30);
 /// A write is overdue after this time. That is enough for a bookie that the quorum does not count as working.
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 /// A bookie keeps up while nothing waits longer for it.
-const KEEPS_UP_WITHIN: Duration = Duration::from_secs(3);
+pub(super) const KEEPS_UP_WITHIN: Duration = Duration::from_secs(3);
 /// A longer time between two samples was a pause of this process, and is not held against the bookies.
-const MAX_STEP: Duration = Duration::from_secs(3);
-/// How long a bookie is avoided after a stall has ended. Each further stall doubles that, at most [`MAX_DOUBLINGS`] times.
-const AVOID_FOR: Duration = Duration::from_secs(30);
-const MAX_DOUBLINGS: u32 = 4;
-/// Earlier stalls are forgotten once a bookie has been in use again for this long.
-const FORGET_AFTER: Duration = Duration::from_mins(5);
+pub(super) const MAX_STEP: Duration = Duration::from_secs(3);
+/// How long a bookie is avoided after a stall has ended.
+const QUARANTINE: Policy =
+    Policy { wait: Duration::from_secs(30), max_doublings: 4, forget_after: Duration::from_mins(5) };
 /// The time between two probes of a bookie that is avoided.
 const PROBE_EVERY: Duration = Duration::from_secs(10);
 
@@ -77,13 +76,10 @@ struct Record {
     excused_at: Duration,
     /// When it last did not keep up, or was excused.
     lagged_at: Option<Duration>,
-    is_stalled: bool,
-    stalls: u32,
-    /// Set while it is avoided after a stall.
-    avoided_until: Option<Duration>,
+    /// It is failing while it is stalled, and waiting while it is avoided afterwards.
+    quarantine: Quarantine,
     probe_at: Duration,
     loses_large_packets: bool,
-    returned_at: Duration,
 }
 
 impl Record {
@@ -116,18 +112,6 @@ impl Record {
         self.lagged_at.is_none_or(|at| now >= at + SILENT_FOR)
             && (self.is_ahead || self.confirmed_at.is_some_and(|at| at > since))
     }
-
-    fn stall(&mut self, now: Duration) {
-        let is_forgotten = self.avoided_until.is_none() && now >= self.returned_at + FORGET_AFTER;
-        self.stalls = if is_forgotten { 1 } else { self.stalls.saturating_add(1) };
-        (self.is_stalled, self.avoided_until) = (true, None);
-    }
-
-    fn recover(&mut self, now: Duration) {
-        let doublings = self.stalls.saturating_sub(1).min(MAX_DOUBLINGS);
-        self.avoided_until = Some(now + AVOID_FOR * (1_u32 << doublings));
-        (self.is_stalled, self.probe_at) = (false, now);
-    }
 }
 
 /// What one process knows about the progress of its writes.
@@ -159,11 +143,12 @@ impl Stalls {
         for link in links {
             let is_outlier = self.is_outlier(link);
             let Some(record) = self.records.get_mut(&link.bookie) else { continue };
-            if is_outlier && !record.is_stalled {
-                record.stall(now);
+            if is_outlier && !record.quarantine.is_failing() {
+                record.quarantine.fail(QUARANTINE, now);
                 stalled.push(link.bookie);
-            } else if record.is_stalled && record.lag(now) <= KEEPS_UP_WITHIN {
-                record.recover(now);
+            } else if record.quarantine.is_failing() && record.lag(now) <= KEEPS_UP_WITHIN {
+                record.quarantine.start_wait(QUARANTINE, now);
+                record.probe_at = now;
             }
         }
         stalled
@@ -213,19 +198,19 @@ impl Stalls {
     /// The bookies that writers should replace.
     #[must_use]
     pub fn stalled(&self) -> Vec<BookieId> {
-        self.select(&|record| record.is_stalled)
+        self.select(&|record| record.quarantine.is_failing())
     }
 
     /// Those, and the bookies that were stalled recently. They are used only if there are too few others.
     #[must_use]
     pub fn avoided(&self) -> Vec<BookieId> {
-        self.select(&|record| record.is_stalled || record.avoided_until.is_some())
+        self.select(&|record| record.quarantine.is_out())
     }
 
     /// The bookies that are stalled, or would be again if they were used.
     #[must_use]
     pub fn failing(&self) -> Vec<BookieId> {
-        self.select(&|record| record.is_stalled || record.loses_large_packets)
+        self.select(&|record| record.quarantine.is_failing() || record.loses_large_packets)
     }
 
     /// The bookies for which an entry has waited for long, whatever the reason.
@@ -242,7 +227,7 @@ impl Stalls {
     /// shows that entries can reach the bookie again.
     pub fn take_due(&mut self) -> Vec<BookieId> {
         let now = self.clock;
-        let due = self.select(&|record| record.avoided_until.is_some() && record.probe_at <= now);
+        let due = self.select(&|record| record.quarantine.waits_until().is_some() && record.probe_at <= now);
         for bookie in &due {
             self.records.entry(*bookie).and_modify(|record| record.probe_at = now + PROBE_EVERY);
         }
@@ -254,11 +239,6 @@ impl Stalls {
         let now = self.clock;
         let Some(record) = self.records.get_mut(&bookie) else { return false };
         record.loses_large_packets = path == Path::LosesLargePackets;
-        let has_returned = matches!(path, Path::Prompt | Path::Slow)
-            && record.avoided_until.is_some_and(|until| until <= now);
-        if has_returned {
-            (record.avoided_until, record.returned_at) = (None, now);
-        }
-        has_returned
+        matches!(path, Path::Prompt | Path::Slow) && record.quarantine.release(now)
     }
 }

@@ -1,6 +1,10 @@
 //! Decides when a disk has stalled, and when it has recovered. Pure: all times are seconds that come in as values.
 
+use std::time::Duration;
+
 use tidemill_types::disk::DiskCondition;
+
+use crate::quarantine::{Policy, Quarantine};
 
 /// An operation that has waited this long is a stall. A sync on an overloaded network volume can take several seconds.
 pub(super) const STALL_SECONDS: u64 = 20;
@@ -8,18 +12,18 @@ pub(super) const STALL_SECONDS: u64 = 20;
 const SLOW_SECONDS: u64 = 10;
 /// A disk works again after this long without a slow operation.
 const CALM_SECONDS: u64 = 20;
-/// After each further stall that time doubles, at most this often.
-const MAX_DOUBLINGS: u32 = 4;
-/// Stalls are forgotten once the disk has gone this long without one.
-const FORGET_SECONDS: u64 = 600;
+const QUARANTINE: Policy = Policy {
+    wait: Duration::from_secs(CALM_SECONDS),
+    max_doublings: 4,
+    forget_after: Duration::from_mins(10),
+};
 
 /// The recent history of a member's disks.
 #[derive(Debug, Default)]
 pub(super) struct Stalls {
     condition: DiskCondition,
     last_slow: Option<u64>,
-    recovered_at: Option<u64>,
-    doublings: u32,
+    quarantine: Quarantine,
 }
 
 impl Stalls {
@@ -29,27 +33,21 @@ impl Stalls {
 
     /// `waited` is the age of the oldest operation that has not returned.
     pub(super) fn step(&mut self, waited: u64, now: u64) {
-        let (was_sick, is_slow) = (self.condition.is_sick(), waited >= SLOW_SECONDS);
+        let (is_slow, time) = (waited >= SLOW_SECONDS, Duration::from_secs(now));
+        if waited >= STALL_SECONDS && !self.quarantine.is_out() {
+            self.quarantine.fail(QUARANTINE, time);
+        }
         if is_slow {
             self.last_slow = Some(now);
+            self.quarantine.start_wait(QUARANTINE, time);
         }
-        let is_calm_for = |seconds: u64| self.last_slow.is_none_or(|at| now - at >= seconds);
-        let condition = if waited >= STALL_SECONDS || (was_sick && is_slow) {
-            DiskCondition::Stalled
-        } else if was_sick && !is_calm_for(CALM_SECONDS << self.doublings) {
-            DiskCondition::Recovering
-        } else if is_calm_for(CALM_SECONDS) {
-            DiskCondition::Working
-        } else {
-            DiskCondition::Slow
+        self.quarantine.release(time);
+        self.condition = match (self.quarantine.is_out(), is_slow) {
+            (true, true) => DiskCondition::Stalled,
+            (true, false) => DiskCondition::Recovering,
+            (false, _) if self.last_slow.is_none_or(|at| now - at >= CALM_SECONDS) => DiskCondition::Working,
+            (false, _) => DiskCondition::Slow,
         };
-        if condition.is_sick() && !was_sick {
-            let is_repeated = self.recovered_at.is_some_and(|at| now - at < FORGET_SECONDS);
-            self.doublings = if is_repeated { (self.doublings + 1).min(MAX_DOUBLINGS) } else { 0 };
-        } else if was_sick && !condition.is_sick() {
-            self.recovered_at = Some(now);
-        }
-        self.condition = condition;
     }
 }
 
