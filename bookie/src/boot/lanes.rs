@@ -30,9 +30,12 @@ pub(super) fn run(engine: &Engine, work: &Arc<Notify>, watchdog: &DiskWatchdog) 
             let syncing = watchdog.begin("sync", Path::new("the simulated disk"));
             // A thread has looked at the space and is busy with the disk when others are refused: they get their answers first.
             let half = world::current().map_or(Duration::ZERO, |w| w.disk_delay()) / 2;
-            tokio::time::sleep(half).await;
-            engine.look();
-            tokio::time::sleep(half).await;
+            let sync = async {
+                tokio::time::sleep(half).await;
+                engine.look();
+                tokio::time::sleep(half).await;
+            };
+            watchdog.time_probe(sync).await;
             drop(syncing);
             engine.step();
             let _turn = tokio::time::timeout(TURN, work.notified()).await;

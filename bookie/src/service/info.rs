@@ -14,6 +14,10 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         is_stalled: core.watchdog.condition().is_sick(),
         is_log_behind: tidemill_runtime::logs::is_behind(),
+        sync_time_ms: core
+            .watchdog
+            .sync_time()
+            .map(|time| u32::try_from(time.as_millis()).unwrap_or(u32::MAX)),
         ..GetInfoResponse::default()
     };
     let Some(serving) = core.any_serving() else { return info };
@@ -26,6 +30,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
     info.ledgers = engine.ledgers as u64;
     info.segments = engine.lanes.iter().map(|l| l.segments as u64).sum();
     info.damaged_segments = stats.damaged_segments;
+    info.damaged_entries = stats.damaged_entries;
     info.payload_bytes = stats.payload_bytes;
     info.written_bytes = stats.bytes_written + stats.rewritten_bytes;
     info.entries = stats.entries;

@@ -20,3 +20,5 @@ pub use error::{AppendError, AppendRefused, BarrierError, CloseError, ReadError,
 pub use look::look;
 pub use meta::{BookieInfo, BookieTable, LedgerMeta, MetaError};
 pub use traffic::{Locality, Traffic, TrafficMeter};
+
+pub use self::core::slow::SlowBookie;

@@ -1,6 +1,9 @@
 //! What the ledger client needs from the metadata quorum. The broker implements it over its meta client.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::BoxFuture;
 use tidemill_placement::{Preference, pool_of};
@@ -96,6 +99,8 @@ pub struct BookieTable {
     bookies: BTreeMap<BookieId, BookieInfo>,
     /// The pool of each bookie.
     pools: BTreeMap<BookieId, String>,
+    /// The bookies whose whole name is that of their pool, because it has no ordinal.
+    unnumbered: BTreeSet<BookieId>,
     /// The bookies in a topic's pools, for the topics that name pools.
     preferred: BTreeMap<TopicId, Vec<BookieId>>,
 }
@@ -105,6 +110,7 @@ impl BookieTable {
     pub fn from_members<'a>(members: impl IntoIterator<Item = &'a Member>) -> Self {
         let members: Vec<&Member> = members.into_iter().filter(|m| m.role == MemberRole::Bookie).collect();
         let pools = members.iter().map(|m| (m.id, pool_of(&m.name).to_owned())).collect();
+        let unnumbered = members.iter().filter(|m| pool_of(&m.name) == m.name).map(|m| m.id).collect();
         let bookies = members
             .into_iter()
             .map(|m| BookieInfo {
@@ -121,7 +127,7 @@ impl BookieTable {
             })
             .map(|b| (b.id, b))
             .collect();
-        Self { bookies, pools, preferred: BTreeMap::new() }
+        Self { bookies, pools, unnumbered, preferred: BTreeMap::new() }
     }
 
     /// The same bookies with the placement settings of these topics, and of no others.
@@ -142,6 +148,11 @@ impl BookieTable {
     #[must_use]
     pub fn preferred(&self, topic: TopicId) -> &[BookieId] {
         self.preferred.get(&topic).map_or(&[], Vec::as_slice)
+    }
+
+    /// The pool within which a bookie's speed is compared. Bookies without an ordinal would each be alone, so they share one.
+    pub(crate) fn peer_group(&self, id: BookieId) -> &str {
+        if self.unnumbered.contains(&id) { "" } else { self.pools.get(&id).map_or("", String::as_str) }
     }
 
     /// The same bookies without their pools and nodes, so that a repair does not wait for those.

@@ -3,9 +3,17 @@
 use std::cmp::Reverse;
 
 use tidemill_placement::{Candidate, Domain, Excess, Location, Rank, is_expected, local_candidate};
-use tidemill_types::{BookieId, BookieState, LedgerRecord, Replication};
+use tidemill_types::{BookieId, BookieState, LedgerRecord, Replication, TopicId};
 
 use crate::{BookieInfo, BookieTable};
+
+/// What decides the spares for members that still work.
+pub(crate) struct Swap<'a> {
+    pub(crate) topic: TopicId,
+    pub(crate) ack_quorum: u8,
+    pub(crate) writer_zone: &'a str,
+    pub(crate) unusable: &'a [BookieId],
+}
 
 impl BookieInfo {
     /// Where it runs.
@@ -75,20 +83,47 @@ impl BookieTable {
 
     /// The first of the ranked `spares`, or an equally ranked one that gives the writer a replica in its zone.
     fn best_for_writer<'a>(
-        &self,
-        record: &LedgerRecord,
+        rank: &dyn Fn(&BookieInfo) -> Rank,
         staying: &[Location<'_>],
         spares: &'a [BookieInfo],
         writer_zone: &str,
     ) -> Option<&'a BookieInfo> {
         let first = spares.first()?;
-        let best = self.rank(record, staying, first);
+        let best = rank(first);
         let (bookies, equals): (Vec<&BookieInfo>, Vec<Candidate<'_>>) = spares
             .iter()
-            .filter(|b| !b.restarting && self.rank(record, staying, b) == best)
+            .filter(|b| !b.restarting && rank(b) == best)
             .map(|b| (b, Candidate { zone: &b.zone, free_bytes: b.free_bytes }))
             .unzip();
         Some(local_candidate(writer_zone, staying, &equals).map_or(first, |i| bookies[i]))
+    }
+
+    /// The ensemble with each of the `unwanted` members replaced in its position, if a spare ranks no worse than it.
+    pub(crate) fn swap(
+        &self,
+        swap: &Swap<'_>,
+        mut ensemble: Vec<BookieId>,
+        unwanted: &[BookieId],
+    ) -> Vec<BookieId> {
+        for index in 0..ensemble.len() {
+            let Some(member) = self.get(ensemble[index]).filter(|b| unwanted.contains(&b.id)) else {
+                continue;
+            };
+            let (staying, preferred) = (self.locations(&ensemble, &[member.id]), self.preferred(swap.topic));
+            let rank =
+                |b: &BookieInfo| Rank::of(b.location(), preferred.contains(&b.id), &staying, swap.ack_quorum);
+            let mut spares = self.ranked(&ensemble, &rank);
+            spares.retain(|b| {
+                !b.restarting
+                    && !unwanted.contains(&b.id)
+                    && !swap.unusable.contains(&b.id)
+                    && rank(b) <= rank(member)
+            });
+            if let Some(spare) = Self::best_for_writer(&rank, &staying, &spares, swap.writer_zone) {
+                ensemble[index] = spare.id;
+            }
+        }
+        ensemble
     }
 
     /// A writer's ensemble change: the members to replace, and at most one spare for each, none of them `unusable`.
@@ -115,7 +150,8 @@ impl BookieTable {
             let mut usable = self.spares_for(record, &ensemble, failed);
             usable.retain(is_usable);
             let staying = self.locations(&ensemble, failed);
-            let Some(spare) = self.best_for_writer(record, &staying, &usable, writer_zone) else { break };
+            let rank = |b: &BookieInfo| self.rank(record, &staying, b);
+            let Some(spare) = Self::best_for_writer(&rank, &staying, &usable, writer_zone) else { break };
             if Domain::Node.is_crowded(spare.location(), &staying, ack_quorum)
                 && ensemble.iter().filter(is_working).count() >= usize::from(ack_quorum)
                 && Domain::Node.can_spread(&self.expected_locations(), replication)

@@ -14,6 +14,7 @@ pub mod read;
 pub mod recovery;
 pub mod repair;
 pub mod rules;
+pub mod slow;
 pub mod spare;
 pub mod stalls;
 pub mod streams;

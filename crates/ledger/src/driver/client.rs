@@ -8,7 +8,9 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture};
 use tidemill_runtime::{defaults, world};
-use tidemill_types::{BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord, Replication};
+use tidemill_types::{
+    BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord, Replication, TopicId,
+};
 use tokio_util::sync::DropGuard;
 
 use super::{
@@ -16,7 +18,7 @@ use super::{
     probe, recover, shared::Shared, writer::WriterShared,
 };
 use crate::{
-    BookieInfo, BookieTable, LedgerMeta, RecoverError, TrafficMeter,
+    BookieInfo, BookieTable, LedgerMeta, RecoverError, SlowBookie, TrafficMeter,
     core::{
         FenceAnswer, Unknown,
         forced::{Refusal, Remains},
@@ -255,6 +257,24 @@ impl LedgerClient {
     #[must_use]
     pub fn stalled_bookies(&self) -> Vec<BookieId> {
         self.shared.stalls.lock().failing()
+    }
+
+    /// The bookies that this process finds much slower than the others of their pool, apart from those that are stalled.
+    #[must_use]
+    pub fn slow_bookies(&self) -> Vec<SlowBookie> {
+        self.shared.slow.lock().bookies()
+    }
+
+    /// The ensemble for a new ledger of `topic`, with each slow bookie replaced if a spare in `table` keeps the spread.
+    #[must_use]
+    pub fn without_slow(
+        &self,
+        table: &BookieTable,
+        topic: TopicId,
+        ack_quorum: u8,
+        ensemble: Vec<BookieId>,
+    ) -> Vec<BookieId> {
+        self.shared.without_slow(table, topic, ack_quorum, ensemble)
     }
 
     /// Probes the network path to a bookie with echo requests of these sizes, such as [`crate::core::path::FULL_PROBE`].

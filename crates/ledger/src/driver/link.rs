@@ -17,6 +17,7 @@ use crate::{
     core::{
         AddAnswer,
         health::{self, Health, Verdict},
+        slow::Writes,
         streams::StreamChoice,
         writer::Attempt,
     },
@@ -114,6 +115,8 @@ struct State {
     choice: StreamChoice,
     /// Explicit LACs that go with the next adds on any stream.
     lacs: BTreeMap<LedgerId, EntryId>,
+    /// Since the last sample.
+    writes: Writes,
 }
 
 pub(crate) struct Link {
@@ -139,6 +142,7 @@ impl Link {
             queues: (0..streams).map(|_| Queue::default()).collect(),
             choice: StreamChoice::new(streams, shared.config.entries_per_add_stream),
             lacs: BTreeMap::new(),
+            writes: Writes::default(),
         };
         Self {
             bookie,
@@ -169,6 +173,7 @@ impl Link {
         let add = Sent { ledger, index, attempt, entry: entry.header().entry, essential, at: now };
         let number = state.next_number;
         state.next_number += 1;
+        state.writes.bytes += entry.bytes().len() as u64;
         let stream = state.choice.assign(ledger, entry.bytes().len(), now);
         let queue = &mut state.queues[stream];
         queue.bytes += entry.bytes().len();
@@ -254,14 +259,31 @@ impl Link {
     }
 
     /// Appends the adds that these acknowledgements of a stream respond to.
-    pub(crate) fn take_answered(&self, stream: usize, acks: &[WireAck], into: &mut Vec<(Sent, AddAnswer)>) {
+    pub(crate) fn take_answered(
+        &self,
+        stream: usize,
+        acks: &[WireAck],
+        now: Duration,
+        into: &mut Vec<(Sent, AddAnswer)>,
+    ) {
         let mut state = self.state.lock();
         for ack in acks {
             if let Some(sent) = state.queues[stream].take(ack.request_id) {
                 state.choice.finish(sent.ledger);
+                if ack.answer == AddAnswer::Ok {
+                    state.writes.slowest = state.writes.slowest.max(Some(now.saturating_sub(sent.at)));
+                }
                 into.push((sent, ack.answer));
             }
         }
+    }
+
+    /// What was written since the last call.
+    pub(crate) fn take_writes(&self, now: Duration) -> Writes {
+        let mut state = self.state.lock();
+        let first = |q: &Queue| q.sent.front().copied().flatten().or(q.adds.front().map(|a| a.add));
+        let oldest = state.queues.iter().filter_map(first).map(|add| add.at).min();
+        Writes { waiting: now.saturating_sub(oldest.unwrap_or(now)), ..std::mem::take(&mut state.writes) }
     }
 
     /// The number of adds that it has ever queued.

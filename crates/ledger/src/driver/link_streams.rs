@@ -217,7 +217,7 @@ async fn receive(
         let Some(s) = shared.upgrade() else { return };
         let now = s.now();
         batch.clear();
-        link.take_answered(index, &message, &mut batch);
+        link.take_answered(index, &message, now, &mut batch);
         // One visit per ledger and message.
         batch.sort_by_key(|(s, _)| (s.ledger, s.entry));
         for group in batch.chunk_by(|a, b| a.0.ledger == b.0.ledger) {

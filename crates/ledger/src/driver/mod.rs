@@ -23,6 +23,7 @@ mod read_calls;
 mod read_times;
 mod recover;
 mod shared;
+mod slow;
 mod stalls;
 mod survey;
 mod write_backs;

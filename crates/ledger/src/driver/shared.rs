@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     LedgerConfig, duplicates::DuplicateBudget, explicit_lac::LacChecks, fences::Fences, headroom::Headroom,
-    link::Link, local_reads::StalledBookies, patience::LastResponses, read_times::ReadTimes,
+    link::Link, local_reads::StalledBookies, patience::LastResponses, read_times::ReadTimes, slow::Slow,
     write_backs::WriteBacks, writer::WriterShared,
 };
 use crate::{
@@ -49,6 +49,8 @@ pub(crate) struct Shared {
     pub(crate) stalled: StalledBookies,
     /// The progress of writes. No other lock is taken while this one is held.
     pub(crate) stalls: Mutex<Stalls>,
+    /// The speed of the bookies. The same holds for this lock.
+    pub(crate) slow: Mutex<Slow>,
     pub(crate) headroom: Headroom,
     start: Instant,
 }
@@ -77,6 +79,7 @@ impl Shared {
             last_responses: LastResponses::default(),
             stalled: StalledBookies::default(),
             stalls: Mutex::default(),
+            slow: Mutex::default(),
             headroom: Headroom::default(),
             start: Instant::now(),
         })

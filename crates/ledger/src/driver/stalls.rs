@@ -7,7 +7,7 @@ use std::{
 
 use tidemill_types::{BookieId, BookieState, Replication};
 
-use super::{link::Link, probe, shared::Shared};
+use super::{link::Link, probe, shared::Shared, slow};
 use crate::{
     BookieInfo, BookieTable,
     core::{
@@ -54,6 +54,11 @@ impl Sampler {
         for bookie in due {
             tokio::spawn(probe_avoided(shared.clone(), bookie));
         }
+        let mut writes = Vec::new();
+        for (link, sample) in links.iter().zip(&samples) {
+            writes.push((link.bookie, (!sample.is_excused).then_some(link.take_writes(now))));
+        }
+        slow::sample(shared, &table, &writes, &stalled);
     }
 }
 

@@ -114,10 +114,14 @@ pub struct DiskSpace {
     pub spare_headroom_bytes: u64,
     /// The segments whose metadata is damaged and not repaired. An older bookie reports 0.
     pub damaged_segments: u64,
+    /// The entries that are corrupt and not repaired yet. An older bookie reports 0.
+    pub damaged_entries: u64,
     /// Whether a disk has stalled and has not recovered yet. An older bookie reports `false`.
     pub is_stalled: bool,
     /// Whether its process cannot write its logs fast enough. An older bookie reports `false`.
     pub is_log_behind: bool,
+    /// How long the latest periodic sync of its disks took. An older bookie reports none.
+    pub sync_time: Option<std::time::Duration>,
 }
 
 /// Why there is no stream. Always an unknown.

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use tidemill_ledger::{BookieTable, LedgerWriter, MetaError};
-use tidemill_placement::{Excess, choose_ensemble};
+use tidemill_placement::{Excess, Shortage, choose_ensemble};
 use tidemill_runtime::retry::{Backoff, Retry};
 use tidemill_types::{
     BookieId, BookieState, Epoch, LedgerRecord, Member, MemberRole, PartitionId, Replication, SessionId,
@@ -94,8 +94,8 @@ impl Owner {
     ) -> Result<LedgerRecord, Stop> {
         let table = self.bookies(replication);
         let hint = self.hint();
-        let (preferred, zone) = (table.preferred(self.id.topic), self.ctx.ledgers.zone());
-        let ensemble = choose_ensemble(&members(&table), replication, &[], hint, true, preferred, zone)
+        let ensemble = self
+            .ensemble(&table, replication)
             .or_else(|e| {
                 essential.then(|| self.ensemble_in_headroom(&table, replication, hint)).flatten().ok_or(e)
             })
@@ -118,6 +118,14 @@ impl Owner {
     fn bookies(&self, wanted: Replication) -> Arc<BookieTable> {
         let table = self.ctx.meta.bookies().borrow().clone();
         self.ctx.ledgers.without_stalled(table, wanted)
+    }
+
+    /// The ensemble that a new ledger would get from the writable bookies of `table`.
+    fn ensemble(&self, table: &BookieTable, wanted: Replication) -> Result<Vec<BookieId>, Shortage> {
+        let (ledgers, topic) = (&self.ctx.ledgers, self.id.topic);
+        let (preferred, zone) = (table.preferred(topic), ledgers.zone());
+        let ensemble = choose_ensemble(&members(table), wanted, &[], self.hint(), true, preferred, zone)?;
+        Ok(ledgers.without_slow(table, topic, wanted.ack_quorum, ensemble))
     }
 
     /// Spreads the ledgers of different partitions over the bookies.
@@ -178,7 +186,7 @@ impl Owner {
             (excess.nodes, Reverse(in_pools), excess.zones, is_remote(ensemble))
         };
         let working = current.iter().filter(|b| table.get(**b).is_some_and(|b| b.live)).count();
-        choose_ensemble(&members(&table), wanted, &[], self.hint(), true, preferred, zone).is_ok_and(|new| {
+        self.ensemble(&table, wanted).is_ok_and(|new| {
             let (new_score, old_score) = (score(&new), score(current));
             // Only a better spread over nodes is worth dropping a bookie that may return.
             let needed = if new_score.0 < old_score.0 { working } else { current.len() };

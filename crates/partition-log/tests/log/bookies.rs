@@ -350,8 +350,10 @@ impl Transport for Network {
             has_headroom,
             spare_headroom_bytes,
             damaged_segments,
+            damaged_entries: 0,
             is_stalled: false,
             is_log_behind: false,
+            sync_time: None,
         };
         async move { Some(space) }.boxed()
     }

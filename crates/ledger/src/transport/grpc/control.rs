@@ -180,8 +180,10 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
         has_headroom: info.has_headroom,
         spare_headroom_bytes: info.spare_headroom_bytes,
         damaged_segments: info.damaged_segments,
+        damaged_entries: info.damaged_entries,
         is_stalled: info.is_stalled,
         is_log_behind: info.is_log_behind,
+        sync_time: info.sync_time_ms.map(|ms| std::time::Duration::from_millis(ms.into())),
     })
 }
 

@@ -17,6 +17,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemill_types::disk::DiskCondition;
+use tokio::time::Instant;
 
 use self::{
     stalls::{STALL_SECONDS, Stalls},
@@ -44,6 +45,9 @@ struct State {
     stalls: Stalls,
     /// One in each data directory.
     lock_files: Vec<PathBuf>,
+    /// The start of the probe that is running, and how long the one before it took.
+    probing_since: Option<Instant>,
+    last_probe: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -99,6 +103,23 @@ impl DiskWatchdog {
     #[must_use]
     pub fn condition(&self) -> DiskCondition {
         self.state.lock().stalls.condition()
+    }
+
+    /// How long the last probe took to sync the disks, or the running one if that is longer. `None` before the first.
+    #[must_use]
+    pub fn sync_time(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        state.last_probe.max(state.probing_since.map(|since| since.elapsed()))
+    }
+
+    /// Runs a probe, and keeps its duration for [`Self::sync_time`]. A simulation calls this around the delay of its disk.
+    pub async fn time_probe<T>(&self, probe: impl Future<Output = T>) -> T {
+        let began = Instant::now();
+        self.state.lock().probing_since = Some(began);
+        let result = probe.await;
+        let mut state = self.state.lock();
+        (state.probing_since, state.last_probe) = (None, Some(began.elapsed()));
+        result
     }
 
     /// The name, the help and the value of each gauge.
@@ -158,7 +179,7 @@ impl DiskWatchdog {
         loop {
             tokio::time::sleep(PROBE_EVERY).await;
             let (disk, paths) = (disk.clone(), self.state.lock().lock_files.clone());
-            let synced = work::blocking(move || sync_all(&*disk, &paths)).await;
+            let synced = self.time_probe(work::blocking(move || sync_all(&*disk, &paths))).await;
             let error = synced.unwrap_or_else(|error| Err(io::Error::other(error))).err();
             if let Some(error) = &error
                 && !was_failing

@@ -53,6 +53,35 @@ async fn r28_nobody_is_replaced_while_all_bookies_hang() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn r28_a_slow_bookie_is_replaced_only_by_a_spare_that_keeps_the_spread() {
+    // The node and the zone of the spare. The slow bookie is at `a`, and the other member at `b`.
+    for (node, zone, is_replaced) in
+        [("c", "a", true), ("c", "c", true), ("c", "b", false), ("b", "a", false)]
+    {
+        let c = Cluster::new(3);
+        c.meta.edit_table(|table| {
+            for (bookie, (node, zone)) in table.iter_mut().zip([("a", "a"), ("b", "b"), (node, zone)]) {
+                (bookie.node, bookie.zone) = (node.to_owned(), zone.to_owned());
+            }
+        });
+        let (w, ids) = (c.client.open_writer(c.create(1, 2, 2)), [0, 1, 2].map(|n| c.bookies[n].id));
+        c.bookies[0].delay_adds(Duration::from_secs(1));
+        let end = Instant::now() + MINUTE * 3 / 4;
+        while Instant::now() < end {
+            append(&w, 1).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+        let slow: Vec<_> =
+            c.client.slow_bookies().iter().map(|slow| (slow.bookie, slow.is_avoided)).collect();
+        assert_eq!(slow, [(ids[0], is_replaced)]);
+        let (expected, record) = ([ids[if is_replaced { 2 } else { 0 }], ids[1]], w.record());
+        assert_eq!(record.last_fragment().unwrap().ensemble, expected);
+        let table = c.meta.bookies().borrow().clone();
+        assert_eq!(c.client.without_slow(&table, record.partition.topic, 2, ids[..2].to_vec()), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hung_bookie_stays_out_until_some_time_after_its_disk_returns() {
     let c = Cluster::new(4);
     let w = c.client.open_writer(c.create(1, 3, 2));
