@@ -1,6 +1,9 @@
 //! The producers of one topic in the overload scenario, and their throughput.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use anyhow::{Context, Result};
 use tidemill_client::Client;
@@ -97,6 +100,27 @@ impl Load {
 
     fn record_bytes(&self) -> u64 {
         self.topic.padding as u64 + MEAN_RECORD_BYTES
+    }
+
+    /// Waits for `window`, and returns the highest median latency that a partition had in it. `None` if one acknowledged nothing.
+    pub(super) async fn slowest_median(&self, window: Duration) -> Option<Duration> {
+        let from = crate::now();
+        tokio::time::sleep(window).await;
+        let mut latencies: BTreeMap<u32, Vec<u64>> =
+            (0..self.topic.partitions).map(|p| (p, Vec::new())).collect();
+        for sent in self.written.last()?.lock().iter() {
+            if let Outcome::Acked { partition, at_ns, .. } = sent.outcome
+                && Duration::from_nanos(at_ns) >= from
+            {
+                latencies.get_mut(&partition)?.push(at_ns - sent.sent_ns);
+            }
+        }
+        let mut slowest = 0;
+        for mut of_partition in latencies.into_values() {
+            of_partition.sort_unstable();
+            slowest = slowest.max(*of_partition.get(of_partition.len() / 2)?);
+        }
+        Some(Duration::from_nanos(slowest))
     }
 
     /// What is missing from the throughput of the steady producer, counting only what was acknowledged after `since`. `None` if

@@ -24,7 +24,7 @@ const BOOKIES: [&str; 2] = ["bookie-1", "bookie-2"];
 const BOOKIE_STALLED: &str = "a bookie does not confirm writes";
 const BOOKIE_RETURNED: &str = "a bookie that was stalled is in use again";
 const BROKER_STALLED: &str = "giving the partitions up";
-const ENSEMBLE_CHANGED: &str = "ensemble changed";
+pub(super) const ENSEMBLE_CHANGED: &str = "ensemble changed";
 
 /// Who finishes no work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
