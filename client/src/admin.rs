@@ -197,7 +197,7 @@ impl Admin {
         self.client.call_any("cluster status", rpc!(self.epoch, admin.cluster_status(request)))
     }
 
-    /// The reasons why requests keep failing or the bucket falls behind. [`Self::cluster_status`] shows lost redundancy.
+    /// The reasons why requests keep failing or the bucket falls behind. [`Self::health`] also has lost redundancy.
     ///
     /// # Errors
     /// `UNSUPPORTED` from a broker of an older version, or no response within the deadline.
@@ -205,7 +205,7 @@ impl Admin {
         Box::pin(async move { self.health().await.map(|r| r.problems) })
     }
 
-    /// The problems of [`Self::health_problems`], and warnings about risks that make no request fail.
+    /// The problems of [`Self::health_problems`], lost redundancy, and warnings about risks that make no request fail.
     ///
     /// # Errors
     /// As [`Self::health_problems`].

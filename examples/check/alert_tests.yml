@@ -2,6 +2,41 @@
 rule_files:
   - ../../charts/tidemill-operator/alerts/cluster.yaml
 tests:
+  - name: Slow writes alert by their share, and a slow bookie alerts once for all brokers.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="a", le="0.512"}
+        values: 0+80x15
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="a", le="1.024"}
+        values: 0+80x15
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="a", le="+Inf"}
+        values: 0+100x15
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="b", le="0.512"}
+        values: 0+95x15
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="b", le="1.024"}
+        values: 0+95x15
+      - series: tidemill_broker_produce_latency_seconds_bucket{tidemill_dev_cluster="b", le="+Inf"}
+        values: 0+100x15
+      - series: tidemill_broker_health{tidemill_dev_cluster="a", member="broker-0", reason="SlowBookie"}
+        values: 1x10 0x5
+      - series: tidemill_broker_health{tidemill_dev_cluster="a", member="broker-1", reason="SlowBookie"}
+        values: 1x10 0x5
+    alert_rule_test:
+      - alertname: TidemillWritesAreSlow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a}
+            exp_annotations:
+              summary: More than 10 % of the writes take longer than a second.
+              runbook_url: docs/ops/slow-writes.md
+      - alertname: TidemillBookieIsSlow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a}
+            exp_annotations:
+              summary: A bookie is much slower than the others of its pool.
+              runbook_url: docs/ops/slow-writes.md#a-bookie-is-slow
+      - {alertname: TidemillBookieIsSlow, eval_time: 15m, exp_alerts: []}
   - name: A failing task alerts once for all brokers until it recovers, but not while the quorum is down.
     interval: 1m
     input_series:
@@ -25,7 +60,7 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, task: policies}
             exp_annotations:
               summary: The background task policies keeps failing on a broker.
-              runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+              runbook_url: docs/ops/clocks-and-certificates.md#a-background-task-fails
       - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
   - name: A log alerts while it is stuck, and after it has dropped lines.
     interval: 1m
@@ -41,14 +76,14 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, instance: one}
             exp_annotations:
               summary: The process at one cannot write its log or its audit file, or has dropped lines.
-              runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+              runbook_url: docs/ops/clocks-and-certificates.md#a-log-is-behind
       - alertname: TidemillLogIsBehind
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, instance: two}
             exp_annotations:
               summary: The process at two cannot write its log or its audit file, or has dropped lines.
-              runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+              runbook_url: docs/ops/clocks-and-certificates.md#a-log-is-behind
       - {alertname: TidemillLogIsBehind, eval_time: 30m, exp_alerts: []}
   - name: The longest drain of a cluster alerts while it needs more than an hour.
     interval: 1m
@@ -64,7 +99,7 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a}
             exp_annotations:
               summary: Draining a bookie takes more than an hour.
-              runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
+              runbook_url: docs/ops/upgrade.md#if-a-drain-takes-too-long
       - {alertname: TidemillDrainTakesTooLong, eval_time: 10m, exp_alerts: []}
   - name: A stalled disk of a bookie or quorum member alerts until it has recovered.
     interval: 1m
@@ -80,14 +115,14 @@ tests:
           - exp_labels: {severity: critical, tidemill_dev_cluster: a, member: bookie-0}
             exp_annotations:
               summary: A disk of bookie-0 has stalled.
-              runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+              runbook_url: docs/ops/slow-writes.md#a-disk-hangs
       - alertname: TidemillDiskStalled
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: critical, tidemill_dev_cluster: a, member: meta-0}
             exp_annotations:
               summary: A disk of meta-0 has stalled.
-              runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+              runbook_url: docs/ops/slow-writes.md#a-disk-hangs
       - {alertname: TidemillDiskStalled, eval_time: 10m, exp_alerts: []}
   - name: A hold alerts once it is a day old, until it is released.
     interval: 1m
@@ -104,7 +139,7 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a}
             exp_annotations:
               summary: Some topics or queues are still held a day after a restore, so their limits delete nothing.
-              runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+              runbook_url: docs/ops/restore.md#confirm-the-settings
       - {alertname: TidemillRestoreHoldRemains, eval_time: 18m, exp_alerts: []}
   - name: Erasure is overdue once a member has used its half of the time.
     interval: 1m
@@ -125,7 +160,7 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a}
             exp_annotations:
               summary: Deleted records may not be erased within the erasure time.
-              runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
+              runbook_url: docs/ops/clocks-and-certificates.md#erasure-is-overdue
       - {alertname: TidemillErasureIsOverdue, eval_time: 54m, exp_alerts: []}
   - name: A stalled group and a queue with a failing message each alert once, until they make progress.
     interval: 1m
@@ -146,11 +181,11 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
             exp_annotations:
               summary: The application that reads billing makes no progress, or keeps failing on a message.
-              runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+              runbook_url: docs/guides/stuck-applications.md
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, queue: jobs}
             exp_annotations:
               summary: The application that reads jobs makes no progress, or keeps failing on a message.
-              runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+              runbook_url: docs/guides/stuck-applications.md
       - {alertname: TidemillApplicationIsStuck, eval_time: 23m, exp_alerts: []}
   - name: The first dead letter of a group alerts for 15 minutes, and so does a later one.
     interval: 1m
@@ -165,7 +200,7 @@ tests:
           - exp_labels: {severity: info, tidemill_dev_cluster: a, group: billing, topic: orders-dead}
             exp_annotations:
               summary: Group billing wrote dead letters to topic orders-dead.
-              runbook_url: docs/ops/alerts.md#tidemilldeadletters
+              runbook_url: docs/guides/stuck-applications.md#dead-letters-and-routes
       - {alertname: TidemillDeadLetters, eval_time: 25m, exp_alerts: []}
       - {alertname: TidemillDeadLetters, eval_time: 35m, exp_alerts: *dead-letters}
       - {alertname: TidemillDeadLetters, eval_time: 50m, exp_alerts: []}

@@ -8,35 +8,21 @@ import { traffic } from "./traffic.js";
 
 /** The cluster's status costs a scan of all ledgers. */
 const STATUS_MS = 10_000;
-/** Two steps of the quorum's clock, which advances every 10 seconds. */
-const REPAIR_OVERDUE_MS = 15_000;
 const STATES = { rw: "writable", ro: "read-only" };
 /** The meter changes color at 85%, where the alert fires, and at 95%, where a bookie becomes read-only by default. */
 const DISK_LEVELS = { optimum: 0, low: 84.5, high: 94.5 };
 
-/** The ledgers that lack replicas once the oldest repair is overdue, as `tidemill cluster health` counts them. */
-function underReplicated(cluster) {
-  const { repair } = cluster;
-  if (!repair?.ledgers || (repair.waitingMs ?? cluster.quorumTimeMs - repair.oldestMs) < REPAIR_OVERDUE_MS) return 0;
-  const has = (state) => cluster.bookies.some((b) => b.state === state);
-  return has("draining") && !has("lost") ? cluster.underReplicated : repair.ledgers;
-}
-
-function health(cluster) {
-  const bookies = cluster.bookies.filter((b) => !["lost", "retired"].includes(b.state));
-  const problems = [
-    [cluster.quorum.filter((m) => !m.reachable).length, "quorum member", "unreachable"],
-    [bookies.filter((b) => !b.live).length, "bookie", "down"],
-    [bookies.filter((b) => b.live && b.state === "ro").length, "bookie", "read-only"],
-    [underReplicated(cluster), "ledger", "under-replicated"],
-    [cluster.divergent, "ledger", "with replicas that differ"],
-  ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
-  if (problems.length + cluster.problems.length === 0) {
+/** The broker's own list, which `tidemill cluster health` prints too. */
+function health({ problems, warnings }) {
+  const list = (findings, kind) => findings.length > 0 && h("ul", { class: kind },
+    findings.map((f) => h("li", {}, h("strong", {}, `${f.reason}: `), f.message, " ", h("span", { class: "muted" }, "See ", code(f.runbook), "."))));
+  const warned = warnings.length > 0 && h("p", { class: "health warning" }, `${problems.length > 0 ? "Also" : "Healthy, with"} ${some(warnings.length, "warning")}:`);
+  if (problems.length + warnings.length === 0) {
     return h("p", { class: "health good" }, "Healthy: no part of the cluster keeps failing, every partition has an owner, and every ledger has all its replicas.");
   }
   return h("div", {},
-    h("p", { class: "health bad" }, problems.length > 0 ? `Needs attention: ${problems.join(", ")}.` : "Needs attention:"),
-    cluster.problems.length > 0 && h("ul", { class: "bad" }, cluster.problems.map((message) => h("li", {}, message))));
+    problems.length > 0 && h("p", { class: "health bad" }, "Needs attention:"), list(problems, "bad"),
+    warned, list(warnings, "warning"));
 }
 
 /** A bookie's disk use, or the free space in the metadata if the bookie has not reported its `disk`. */
@@ -98,7 +84,12 @@ export function overview() {
     return read("cluster");
   }
   const cluster = live(load, (data) => {
-    show(summary, [health(data), stuckApplications(data.stuck)]);
+    if (!data.stuck) {
+      show(summary, health(data.health));
+      return muted("The members cannot be listed without the metadata quorum.");
+    }
+    const unknown = data.missing.map(({ name, reason }) => problem(`Broker ${name} does not report its stuck applications: ${reason}.`));
+    show(summary, [health(data.health), unknown, stuckApplications(data.stuck)]);
     return members(data, disks);
   }, { everyMs: STATUS_MS, failed: () => summary.replaceChildren(h("p", { class: "health bad" }, "The cluster's health is unknown.")) });
   return [summary, traffic(), cluster, section("Open transactions", live(() => read("transactions"), transactions))];

@@ -84,7 +84,7 @@ after(async () => {
 
 test("empty pages and errors say what to do", async () => {
   await page.goto(cluster.url);
-  await see("Healthy:");
+  await see(/^Healthy[:,]/);
   await click("link", "Topics");
   await see("tidemill topic create orders");
   await click("link", "Queues");
@@ -628,13 +628,32 @@ test("a job that keeps failing is shown with its error as text, and the cluster 
   await rowWith("poisoned").getByText("stuck").waitFor();
   await page.goto(cluster.url);
   await see("Stuck applications");
-  await see("Healthy:");
+  await see(/^Healthy[:,]/);
   await click("link", "poisoned");
   await rowWith("poisoned/0").filter({ has: page.getByRole("cell", { name: "10", exact: true }) }).getByText(HOSTILE).waitFor();
   assert.equal(await page.locator("main td img").count(), 0);
   assert.equal(await page.locator("main").getByText("steady").count(), 0);
   await screenshot("stuck-queue");
+  await click("link", "offset 0");
+  await page.getByRole("dialog", { name: "Record 0/0" }).getByText("job").first().waitFor();
   cli(["queue", "delete", "poisoned", "--yes"]);
+});
+
+test("the overview shows warnings with their runbooks, and problems even without the quorum", async () => {
+  const finding = (reason) => ({ reason, message: HOSTILE, runbook: "docs/ops/full-disks.md" });
+  await page.route("**/api/cluster", async (route) => {
+    const json = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...json, health: { problems: [], warnings: [finding("DiskFilling")] } } });
+  });
+  await page.goto(cluster.url);
+  await see("Healthy, with 1 warning:");
+  await see(`DiskFilling: ${HOSTILE} See docs/ops/full-disks.md.`);
+  await page.unrouteAll({ behavior: "wait" });
+  await page.route("**/api/cluster", (route) => route.fulfill({ json: { health: { problems: [finding("QuorumUnavailable")], warnings: [] } } }));
+  await page.goto(cluster.url);
+  await see("Needs attention:");
+  await see("QuorumUnavailable:");
+  await page.unrouteAll({ behavior: "wait" });
 });
 
 test("a group's chart says stuck if a partition stalls without a failure", async () => {
@@ -649,6 +668,34 @@ test("a group's chart says stuck if a partition stalls without a failure", async
   await page.goto(`${cluster.url}groups/hanging`);
   await page.locator("main").getByText("stuck").first().waitFor();
   await page.unrouteAll({ behavior: "wait" });
+});
+
+test("a failing record is one click from its group, and its topic shows groups and settings first", async () => {
+  cli(["topic", "create", "readings", "--partitions=2"]);
+  cli(["produce", "readings", "--partition=1"], "21.5\nnot a number\n22.0\n");
+  cli(["group", "reset", "thermostat", "--topic=readings", "--partition=1", "--to=1", "--execute"]);
+  // Only a library reports a handler's failures.
+  const failures = { count: 12, lastError: "cannot parse", lastMs: Date.now() };
+  for (const [isFailing, name] of [[true, "offset 1"], [false, "1"]]) {
+    await page.route("**/api/group?*", async (route) => {
+      const json = await (await route.fetch()).json();
+      const rows = json.rows.filter((p) => p.partition === 1).map((p) => ({ ...p, client: "app", stalledMs: 60_000, failures: isFailing ? failures : null }));
+      await route.fulfill({ json: { ...json, rows, failing: isFailing ? rows : [] } });
+    });
+    await page.goto(`${cluster.url}groups/thermostat`);
+    await page.getByRole("link", { name, exact: true }).waitFor();
+    if (isFailing) await screenshot("failing-group");
+    await click("link", name);
+    await page.getByRole("dialog", { name: "Record 1/1" }).getByText("not a number").first().waitFor();
+    await page.unrouteAll({ behavior: "wait" });
+  }
+  await confirm("Close");
+  await see("Showing 2 records");
+  await page.getByRole("heading", { name: "Configuration" }).waitFor();
+  assert.deepEqual(await page.locator("main h2").allTextContents(), ["Consumer groups", "Queues", "Configuration", "Partitions", "Records"]);
+  await page.screenshot({ path: "topic.png", fullPage: true });
+  await click("button", "Go to the records");
+  assert.equal(await page.evaluate(() => document.activeElement.name), "partition");
 });
 
 const rowWith = (text) => page.getByRole("row").filter({ hasText: text });
@@ -972,6 +1019,7 @@ test("tenants show what they use of their limits", async () => {
   await heading("acme");
   await see(/ B in 3 records/);
   await rowWith("acme-orders").waitFor();
+  for (const text of ["2 of 2 (full)", "0, no limit", "of 1 GiB", "acme-*"]) await page.locator("dd", { hasText: text }).first().waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /≥|missing/);
   await screenshot("tenant");
   await page.route("**/api/tenant?*", async (route) => {
@@ -1007,6 +1055,8 @@ test("the trends and the charts of backlog and lag show the time before the page
   for (const [kind, name] of [["queues", "earlier"], ["groups", "earlier-reader"]]) {
     await page.goto(`${cluster.url}${kind}/${name}`);
     await see("peak 7");
+    assert.deepEqual(await page.locator(".axis.values span").allTextContents(), ["8", "4", "0"]);
+    assert.match((await page.locator(".axis.times span").allTextContents()).join(), /^(\d\d:\d\d:\d\d,?){3}$/);
     await screenshot(name);
   }
 });

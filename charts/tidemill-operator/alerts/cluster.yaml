@@ -11,7 +11,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook_url: docs/ops/alerts.md#tidemillmemberdown
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
       - alert: TidemillPartitionsUnavailable
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
@@ -21,7 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: "Some partitions have no owner, so they cannot be written or read."
-          runbook_url: docs/ops/alerts.md#tidemillpartitionsunavailable
+          runbook_url: docs/ops/slow-writes.md
       - alert: TidemillWritesFail
         expr: >-
           sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_failed_total[5m]))
@@ -31,7 +31,25 @@ groups:
           severity: warning
         annotations:
           summary: "More than 5 % of the write requests fail."
-          runbook_url: docs/ops/alerts.md#tidemillwritesfail
+          runbook_url: docs/ops/slow-writes.md
+      - alert: TidemillWritesAreSlow
+        expr: >-
+          histogram_quantile(0.9, sum by (namespace, tidemill_dev_cluster, le) (rate(tidemill_broker_produce_latency_seconds_bucket[5m]))) > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 10 % of the writes take longer than a second."
+          runbook_url: docs/ops/slow-writes.md
+      - alert: TidemillBookieIsSlow
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (max_over_time(tidemill_broker_health{reason="SlowBookie"}[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A bookie is much slower than the others of its pool."
+          runbook_url: docs/ops/slow-writes.md#a-bookie-is-slow
       - alert: TidemillUnderReplicated
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_ledgers)
@@ -41,7 +59,7 @@ groups:
           severity: warning
         annotations:
           summary: "Some ledgers have fewer replicas than their topic asks for."
-          runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
       - alert: TidemillDrainTakesTooLong
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_drain_remaining_seconds) > 3600
@@ -50,7 +68,7 @@ groups:
           severity: warning
         annotations:
           summary: "Draining a bookie takes more than an hour."
-          runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
+          runbook_url: docs/ops/upgrade.md#if-a-drain-takes-too-long
       - alert: TidemillRepairIsStuck
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_stuck) > 0
@@ -59,7 +77,7 @@ groups:
           severity: warning
         annotations:
           summary: "Missing replicas cannot be rebuilt, because no bookie can take them."
-          runbook_url: docs/ops/alerts.md#tidemillrepairisstuck
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#watch-the-repair
       - alert: TidemillNodeHoldsQuorum
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_nodes_holding_ack_quorum + tidemill_meta_nodes_holding_metadata_quorum) > 0
@@ -68,7 +86,7 @@ groups:
           severity: warning
         annotations:
           summary: "One node holds an ack quorum or most of the metadata quorum."
-          runbook_url: docs/ops/alerts.md#tidemillnodeholdsquorum
+          runbook_url: docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum
       - alert: TidemillZoneHoldsQuorum
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_zones_holding_ack_quorum + tidemill_meta_zones_holding_metadata_quorum) > 0
@@ -77,7 +95,7 @@ groups:
           severity: warning
         annotations:
           summary: "One zone holds an ack quorum or most of the metadata quorum."
-          runbook_url: docs/ops/alerts.md#tidemillzoneholdsquorum
+          runbook_url: docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum
       - alert: TidemillClockSkew
         expr: >-
           abs(tidemill_meta_clock_offset_seconds) > 5
@@ -86,7 +104,7 @@ groups:
           severity: warning
         annotations:
           summary: "A member's clock is more than 5 seconds off."
-          runbook_url: docs/ops/alerts.md#tidemillclockskew
+          runbook_url: docs/ops/clocks-and-certificates.md#a-clock-is-wrong
       - alert: TidemillStoredTimeAhead
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_stored_time_ahead_seconds) > 60
@@ -95,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "Retention is paused, because the clocks were ahead."
-          runbook_url: docs/ops/alerts.md#tidemillstoredtimeahead
+          runbook_url: docs/ops/clocks-and-certificates.md#the-stored-time-is-ahead
       - alert: TidemillReplicasDiffer
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent) > 0
@@ -103,7 +121,7 @@ groups:
           severity: critical
         annotations:
           summary: "Two replicas of a closed ledger have different contents."
-          runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#replicas-differ
       - alert: TidemillDiskFilling
         expr: >-
           tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
@@ -112,7 +130,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disks of {{ $labels.member }} are more than 85 % full."
-          runbook_url: docs/ops/alerts.md#tidemilldiskfilling
+          runbook_url: docs/ops/full-disks.md
       - alert: TidemillDiskFullSoon
         # The value is the number of seconds that are left at the rate of the last half hour.
         expr: >-
@@ -123,7 +141,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disks of {{ $labels.member }} will be full in about {{ $value | humanizeDuration }}."
-          runbook_url: docs/ops/alerts.md#tidemilldiskfullsoon
+          runbook_url: docs/ops/full-disks.md
       - alert: TidemillDiskFull
         expr: >-
           tidemill_bookie_read_only == 1
@@ -132,7 +150,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.member }} is read-only, usually because a disk is full."
-          runbook_url: docs/ops/alerts.md#tidemilldiskfull
+          runbook_url: docs/ops/full-disks.md
       - alert: TidemillDiskHasNoHeadroom
         expr: >-
           tidemill_bookie_has_headroom == 0
@@ -141,7 +159,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.member }} refuses even commits and acknowledgements."
-          runbook_url: docs/ops/alerts.md#tidemilldiskhasnoheadroom
+          runbook_url: docs/ops/full-disks.md#without-headroom
       - alert: TidemillTenantFilling
         expr: >-
           max by (namespace, tidemill_dev_cluster, tenant) (tidemill_broker_tenant_usage{resource="stored_bytes"})
@@ -151,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "Tenant {{ $labels.tenant }} uses more than 85 % of its storage limit."
-          runbook_url: docs/ops/alerts.md#tidemilltenantfilling
+          runbook_url: docs/ops/full-disks.md#a-tenant-is-at-its-limit
       - alert: TidemillTenantFull
         expr: >-
           max by (namespace, tidemill_dev_cluster, tenant) (tidemill_broker_tenant_usage{resource="stored_bytes"})
@@ -161,7 +179,7 @@ groups:
           severity: critical
         annotations:
           summary: "Tenant {{ $labels.tenant }} is at its storage limit, so its topics refuse new records."
-          runbook_url: docs/ops/alerts.md#tidemilltenantfull
+          runbook_url: docs/ops/full-disks.md#a-tenant-is-at-its-limit
       - alert: TidemillDataDamaged
         expr: >-
           tidemill_bookie_damaged_entries > 0 or tidemill_bookie_damaged_segments > 0
@@ -170,7 +188,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.member }} holds data that fails its checksum."
-          runbook_url: docs/ops/alerts.md#tidemilldatadamaged
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#data-is-damaged
       - alert: TidemillDiskStalled
         expr: >-
           tidemill_bookie_disk_stalled > 0 or tidemill_meta_disk_stalled > 0
@@ -179,7 +197,7 @@ groups:
           severity: critical
         annotations:
           summary: "A disk of {{ $labels.member }} has stalled."
-          runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+          runbook_url: docs/ops/slow-writes.md#a-disk-hangs
       - alert: TidemillQuorumHasNoLeader
         expr: >-
           sum by (namespace, tidemill_dev_cluster) (tidemill_meta_leads) < 1
@@ -188,7 +206,7 @@ groups:
           severity: critical
         annotations:
           summary: "The metadata quorum has no leader. No ledger can be created and no partition can move."
-          runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
       - alert: TidemillBackgroundTaskFailing
         # Most tasks need the quorum, whose failure has its own alerts.
         expr: >-
@@ -199,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: "The background task {{ $labels.task }} keeps failing on a broker."
-          runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+          runbook_url: docs/ops/clocks-and-certificates.md#a-background-task-fails
       - alert: TidemillLogIsBehind
         expr: >-
           max by (namespace, tidemill_dev_cluster, instance) (
@@ -210,7 +228,7 @@ groups:
           severity: warning
         annotations:
           summary: "The process at {{ $labels.instance }} cannot write its log or its audit file, or has dropped lines."
-          runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+          runbook_url: docs/ops/clocks-and-certificates.md#a-log-is-behind
       - alert: TidemillGroupLagHigh
         expr: >-
           sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag) > 100000
@@ -219,7 +237,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} is more than 100,000 records behind."
-          runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh
+          runbook_url: docs/guides/stuck-applications.md
       - alert: TidemillApplicationIsStuck
         expr: >-
           max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_stalled_seconds) > 600
@@ -230,7 +248,7 @@ groups:
           severity: warning
         annotations:
           summary: "The application that reads {{ $labels.group }}{{ $labels.queue }} makes no progress, or keeps failing on a message."
-          runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+          runbook_url: docs/guides/stuck-applications.md
       - alert: TidemillQueueIsStale
         expr: >-
           max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_oldest_message_seconds) > 3600
@@ -240,7 +258,7 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} has a backlog, and its oldest message is over an hour old."
-          runbook_url: docs/ops/alerts.md#tidemillqueueisstale
+          runbook_url: docs/guides/stuck-applications.md
       - alert: TidemillQueueLostMessages
         expr: >-
           max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_dropped_total{reason="deleted"})
@@ -249,7 +267,7 @@ groups:
           severity: warning
         annotations:
           summary: "Retention or a truncation deleted messages that queue {{ $labels.queue }} had not settled."
-          runbook_url: docs/ops/alerts.md#tidemillqueuelostmessages
+          runbook_url: docs/guides/stuck-applications.md#consumers-are-too-slow
       # A group's series begins with its first dead letter, which `increase` does not see.
       - alert: TidemillDeadLetters
         expr: >-
@@ -260,7 +278,7 @@ groups:
           severity: info
         annotations:
           summary: "{{ if $labels.group }}Group {{ $labels.group }} wrote dead letters to topic {{ $labels.topic }}.{{ else }}Queue {{ $labels.queue }} moved messages to its dead-letter topic.{{ end }}"
-          runbook_url: docs/ops/alerts.md#tidemilldeadletters
+          runbook_url: docs/guides/stuck-applications.md#dead-letters-and-routes
       - alert: TidemillTransactionStaysOpen
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_transaction_oldest_open_seconds) > 300
@@ -269,7 +287,7 @@ groups:
           severity: warning
         annotations:
           summary: "A transaction has been open for more than five minutes. Consumers cannot read past it."
-          runbook_url: docs/ops/alerts.md#tidemilltransactionstaysopen
+          runbook_url: docs/guides/stuck-applications.md#a-transaction-stays-open
       - alert: TidemillStableOffsetLags
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_last_stable_offset_lag) > 1000000
@@ -278,7 +296,7 @@ groups:
           severity: warning
         annotations:
           summary: "More than a million records wait behind an open transaction."
-          runbook_url: docs/ops/alerts.md#tidemillstableoffsetlags
+          runbook_url: docs/guides/stuck-applications.md#a-transaction-stays-open
       - alert: TidemillBucketUnavailable
         expr: >-
           min by (namespace, tidemill_dev_cluster) (tidemill_broker_store_up) == 0
@@ -287,7 +305,7 @@ groups:
           severity: warning
         annotations:
           summary: "Requests to the bucket fail. Offloaded records cannot be read, and the bookies fill up."
-          runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
+          runbook_url: docs/ops/bucket-fails.md
       - alert: TidemillOffloadIsBehind
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_offload_backlog_age_seconds) > 3 * 3600
@@ -296,7 +314,7 @@ groups:
           severity: warning
         annotations:
           summary: "Ledgers have waited for upload for more than three hours."
-          runbook_url: docs/ops/alerts.md#tidemilloffloadisbehind
+          runbook_url: docs/ops/bucket-fails.md
       - alert: TidemillRecoveryPointStalled
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_store_recovery_point_stalled) > 0
@@ -305,7 +323,7 @@ groups:
           severity: warning
         annotations:
           summary: "The recovery point is not advancing, so a restore would lose more and more."
-          runbook_url: docs/ops/alerts.md#tidemillrecoverypointstalled
+          runbook_url: docs/ops/bucket-fails.md
       - alert: TidemillRestoreHoldRemains
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_restore_hold_age_seconds) > 86400
@@ -314,7 +332,7 @@ groups:
           severity: warning
         annotations:
           summary: "Some topics or queues are still held a day after a restore, so their limits delete nothing."
-          runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+          runbook_url: docs/ops/restore.md#confirm-the-settings
       - alert: TidemillErasureIsOverdue
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_dead_bytes_age_seconds > tidemill_broker_erasure_time_seconds / 2 or tidemill_bookie_dead_bytes_age_seconds > tidemill_bookie_erasure_time_seconds / 2)
@@ -323,7 +341,7 @@ groups:
           severity: warning
         annotations:
           summary: "Deleted records may not be erased within the erasure time."
-          runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
+          runbook_url: docs/ops/clocks-and-certificates.md#erasure-is-overdue
       - alert: TidemillMirrorIsBehind
         expr: >-
           max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)
@@ -333,7 +351,7 @@ groups:
           severity: warning
         annotations:
           summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source."
-          runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
       - alert: TidemillRoutesStopped
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_broker_routes_stopped) > 0
@@ -342,7 +360,7 @@ groups:
           severity: warning
         annotations:
           summary: "A revocation has stopped some bindings, alternates or dead-letter routes."
-          runbook_url: docs/ops/alerts.md#tidemillroutesstopped
+          runbook_url: docs/guides/stuck-applications.md#dead-letters-and-routes
       - alert: TidemillMirrorSourceUnreachable
         # After every topic is promoted, the source may be gone for good.
         expr: >-
@@ -354,7 +372,7 @@ groups:
           severity: warning
         annotations:
           summary: "Mirror {{ $labels.mirror }} cannot reach its source."
-          runbook_url: docs/ops/alerts.md#tidemillmirrorsourceunreachable
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
       - alert: TidemillMirrorTopicStopped
         expr: >-
           max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Stopped"}) > 0
@@ -363,7 +381,7 @@ groups:
           severity: warning
         annotations:
           summary: "Some topics of mirror {{ $labels.mirror }} no longer follow the source."
-          runbook_url: docs/ops/alerts.md#tidemillmirrortopicstopped
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
       - alert: TidemillMirrorLostRecords
         expr: >-
           max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lost_offsets)
@@ -372,4 +390,4 @@ groups:
           severity: warning
         annotations:
           summary: "Mirror {{ $labels.mirror }} could not copy some records."
-          runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped

@@ -3,19 +3,42 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_broker_core::{api::TrafficPoint, names::address};
+use tidemill_broker_core::{
+    api::{HealthReason, HealthReport, Problem, Severity, TrafficPoint},
+    names::address,
+};
 use tidemill_types::MemberRole;
 
 use super::{Call, PAGE, Reply, lists, progress};
 
+/// How long the status may take after a broker has reported that the quorum does not respond.
+const STATUS_GRACE: Duration = Duration::from_secs(2);
+
+fn health(report: &HealthReport) -> Value {
+    let finding = |p: &Problem| json!({ "reason": p.reason, "message": p.message, "runbook": p.runbook() });
+    json!({
+        "problems": report.problems().map(finding).collect::<Vec<_>>(),
+        "warnings": report.of(Severity::Warning).map(finding).collect::<Vec<_>>(),
+    })
+}
+
+/// Without the quorum, it has only the health.
 pub(super) async fn status(call: &Call<'_>) -> Reply {
-    let (status, problems, stuck) = futures::future::join3(
-        call.broker.admin().cluster_status(&call.ctx),
-        call.broker.diagnostics().problems(&call.ctx),
+    let (report, (stuck, missing)) = futures::future::try_join(
+        call.broker.diagnostics().health(&call.ctx),
         call.broker.statistics().stuck_applications(&call.ctx),
     )
-    .await;
-    let (status, problems, stuck) = (status?, problems?, stuck?);
+    .await?;
+    let status = if report.has(HealthReason::QuorumUnavailable) {
+        // The broker that lacks the quorum may be another one.
+        let ctx = call.ctx.with_deadline(call.ctx.deadline.at_most(STATUS_GRACE));
+        let Ok(status) = call.broker.admin().cluster_status(&ctx).await else {
+            return Ok(json!({ "health": health(&report) }));
+        };
+        status
+    } else {
+        call.broker.admin().cluster_status(&call.ctx).await?
+    };
     let members = |role| -> Vec<Value> {
         let mut members: Vec<_> = status.members.iter().filter(|(m, _)| m.role == role).collect();
         members.sort_by_key(|(m, _)| &m.name);
@@ -44,7 +67,9 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "underReplicated": status.under_replicated,
         "quorumTimeMs": status.quorum_time_ms,
         "divergent": status.repair.map_or(0, |r| r.divergent),
-        "problems": problems.iter().map(|p| &p.message).collect::<Vec<_>>(),
+        "problems": report.of(Severity::Failure).map(|p| &p.message).collect::<Vec<_>>(),
+        "health": health(&report),
+        "missing": lists::missing(&missing),
         "stuck": progress::stuck(&stuck),
         "brokers": members(MemberRole::Broker),
         "bookies": members(MemberRole::Bookie),

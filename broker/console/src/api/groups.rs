@@ -24,7 +24,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let listed: Vec<&str> = page.rows.iter().map(|g| g.name.as_str()).collect();
     let statistics = call.broker.statistics();
     let earlier = statistics.earlier_backlogs(&call.ctx, lists::topic(call), &listed);
-    let (earlier, stuck) =
+    let (earlier, (stuck, _)) =
         futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
     let row = |g: &GroupStatistics| {
         json!({

@@ -38,7 +38,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let listed: Vec<&str> = page.rows.iter().map(|q| q.info.name.as_str()).collect();
     let statistics = call.broker.statistics();
     let earlier = statistics.earlier_backlogs(&call.ctx, None, &listed);
-    let (earlier, stuck) =
+    let (earlier, (stuck, _)) =
         futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
     let with_figures = |q: &QueueStatistics| {
         let mut value = row(&q.info, q.stats);

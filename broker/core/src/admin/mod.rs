@@ -11,7 +11,7 @@ mod partition;
 mod placement;
 mod queue_rules;
 mod quorum;
-mod status;
+pub(crate) mod status;
 mod topics;
 
 use std::sync::Arc;

@@ -76,7 +76,7 @@ impl Admin {
 }
 
 /// The voters, whether they respond or not, and everybody else who is known.
-fn quorum(reports: &[(String, Option<MetaStatus>)]) -> Vec<QuorumMember> {
+pub(crate) fn quorum(reports: &[(String, Option<MetaStatus>)]) -> Vec<QuorumMember> {
     let statuses = || reports.iter().filter_map(|(_, s)| s.as_ref());
     let informed = statuses().max_by_key(|s| (s.role == "leader", s.term, s.applied));
     let voters = informed.map_or(&[][..], |s| &s.voters);

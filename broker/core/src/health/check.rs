@@ -1,161 +1,202 @@
-//! Asks all brokers what keeps failing.
+//! Gathers the observations of a health check.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use tidemill_types::rebuild::RebuildStatus;
 
 use super::{
     Diagnostics,
-    finding::{Finding, Subject, summarize},
-    local::BROKER_ISOLATED,
-    logs::{LOG_BEHIND, log_behind},
+    evaluate::{Observations, evaluate},
+    finding::{Finding, Subject},
     rebuild,
-    tasks::TASK_FAILING,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
-    api::Problem,
+    api::{HealthReason as Reason, HealthReport, Problem, Severity},
+    deadline::Deadline,
     error::RequestError,
+    metadata::live_brokers,
     peers::Forwarded,
     routing::{Call, Remote},
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report that the quorum does not respond.
-const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
+pub(super) const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// Timeout for the quorum and the bookies.
 pub(super) const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
-/// The most problems of one reason, over all brokers.
-const MAX_PER_REASON: usize = 10;
 
-/// Problems and warnings.
-type Reported = Result<(Vec<Problem>, Vec<Problem>), RequestError>;
+/// Why a check runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The caller may act on the result, so it reflects every change that was made before.
+    Request,
+    /// The check repeats, so it relies on the mirror and sends an idle quorum no reads. Other brokers export their own findings.
+    Metric,
+}
 
 impl Diagnostics {
-    /// What keeps failing in the cluster, or only on this broker if the request was forwarded. Topics that the caller may not
+    /// The health of the cluster, or only of this broker if the request was forwarded. Topics that the caller may not
     /// describe are not named.
     ///
     /// # Errors
-    /// The request is not authorized. A quorum or a broker that does not respond is a problem, not an error.
+    /// The request is not authorized. A member that does not respond is a finding, not an error.
+    pub fn health<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<HealthReport, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            Ok(self.check(ctx, Purpose::Request, !ctx.forwarded).await)
+        })
+    }
+
+    /// The findings of [`Self::health`] that make requests fail.
+    ///
+    /// # Errors
+    /// The request is not authorized.
     pub fn problems<'a>(
         &'a self,
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
-        Box::pin(async move { Ok(self.ask_members(ctx).await?.0) })
+        Box::pin(async move { Ok(self.health(ctx).await?.of(Severity::Failure).cloned().collect()) })
     }
 
-    /// The [problems](Self::problems), and the warnings: risks that make no request fail.
-    ///
-    /// # Errors
-    /// The request is not authorized.
-    pub fn problems_and_warnings<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Reported> {
+    /// One live broker checks the whole cluster, so that the members are not asked by all of them.
+    pub(super) async fn update_metric(&self) {
+        let first = live_brokers(&self.metadata.mirror().table()).map(|broker| broker.id).min();
+        let ctx = &RequestContext::system(Deadline::NONE);
+        let report = self.check(ctx, Purpose::Metric, first == Some(self.node.member())).await;
+        self.node.metrics().health.show(&report);
+    }
+
+    fn check<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        purpose: Purpose,
+        is_cluster_wide: bool,
+    ) -> BoxFuture<'a, HealthReport> {
         Box::pin(async move {
-            let (reported, warnings) = tokio::join!(self.ask_members(ctx), self.warnings(ctx));
-            let ((problems, of_members), mut warnings) = (reported?, warnings?);
-            warnings.extend(of_members);
-            Ok((problems, warnings))
+            let mut observed = if is_cluster_wide {
+                self.observe_cluster(ctx, purpose).await
+            } else {
+                let findings = self.reach_quorum(ctx, purpose).await.err().into_iter().collect();
+                Observations { findings, ..Observations::default() }
+            };
+            observed.findings.extend(self.local_findings(ctx));
+            observed.findings.extend(self.local_warnings());
+            evaluate(observed, |finding| self.message(ctx, finding))
         })
     }
 
-    fn ask_members<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Reported> {
-        Box::pin(async move {
-            authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let (mut problems, others, isolated, damaged, stalled) = tokio::join!(
-                self.own_problems(ctx),
-                self.problems_of_others(ctx),
-                self.isolated_brokers(ctx),
-                self.damaged_bookies(ctx),
-                self.stalled_quorum_members(ctx)
-            );
-            for problem in others.into_iter().chain(isolated).chain(damaged).chain(stalled) {
-                // Several brokers can report the same recovery point.
-                if !problems.contains(&problem) {
-                    problems.push(problem);
-                }
+    async fn observe_cluster(&self, ctx: &RequestContext, purpose: Purpose) -> Observations {
+        let (mut findings, (members, mut reported), limits, (unreachable, of_others), isolated) = tokio::join!(
+            Box::pin(self.metadata_findings(ctx, purpose)),
+            Box::pin(self.observe_members(ctx, purpose)),
+            Box::pin(self.limit_findings(ctx, purpose)),
+            Box::pin(self.ask_other_brokers(ctx, purpose)),
+            Box::pin(self.isolated_brokers(purpose))
+        );
+        findings.extend(limits.into_iter().chain(unreachable).chain(isolated));
+        reported.extend(of_others);
+        Observations { findings, members: Some(members), reported }
+    }
+
+    /// All brokers see the same metadata, so only one reports what it shows.
+    async fn metadata_findings(&self, ctx: &RequestContext, purpose: Purpose) -> Vec<Finding> {
+        let restore = match self.reach_quorum(ctx, purpose).await {
+            Ok(()) => {
+                self.restore_state(ctx.deadline, purpose).await.map_err(|why| self.without_quorum(&why))
             }
-            // A task often fails because of another problem, on any broker.
-            problems.sort_by_key(|problem| problem.reason == TASK_FAILING);
-            let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-            problems.retain(|problem| {
-                let count = counts.entry(problem.reason.clone()).or_default();
-                *count += 1;
-                *count <= MAX_PER_REASON
-            });
-            Ok(problems.into_iter().partition(|problem| problem.reason != LOG_BEHIND))
-        })
-    }
-
-    async fn own_problems(&self, ctx: &RequestContext) -> Vec<Problem> {
-        let mut findings = Vec::new();
-        let reading = ctx.with_deadline(ctx.deadline.at_most(QUORUM_TIMEOUT));
-        let status = match self.read_known_bucket(&reading).await {
-            Ok(_) if ctx.forwarded => Ok(RebuildStatus::default()),
-            Ok(_) => self.rebuild_status(ctx.deadline).await,
-            Err(error) => Err(error.to_string()),
+            Err(finding) => Err(finding),
         };
-        let status = status.unwrap_or_else(|error| {
-            let members = self.node.config().meta.join(", ");
-            let text = format!("cannot reach the metadata quorum at {members}: {error}");
-            findings.push(Finding::new("QuorumUnavailable", Subject::ThisBroker, text));
-            RebuildStatus::default()
-        });
-        // All brokers see the same metadata, so only the one that was asked reports what it shows.
-        if !ctx.forwarded {
-            findings.extend(rebuild::findings(&status));
-            // No partition has an owner during a rebuild.
-            if !status.is_rebuilding() {
-                findings.extend(self.shared_findings());
-            }
-            findings.extend(self.stopped_routes().await);
+        let (mut findings, is_rebuilding) = match restore {
+            Ok(state) => (rebuild::findings(&state), state.rebuild.is_rebuilding()),
+            Err(finding) => (vec![finding], false),
+        };
+        // No partition has an owner during a rebuild.
+        if !is_rebuilding {
+            findings.extend(self.shared_findings());
         }
-        findings.extend(self.local_findings(ctx));
-        findings.extend(tidemill_runtime::logs::is_behind().then(|| log_behind(Subject::ThisBroker)));
-        self.describe(ctx, &findings)
+        findings.extend(self.stopped_routes().await);
+        findings.extend(self.hold_warning());
+        findings.extend(self.bucket_wait());
+        findings
     }
 
-    pub(super) fn describe(&self, ctx: &RequestContext, findings: &[Finding]) -> Vec<Problem> {
+    async fn reach_quorum(&self, ctx: &RequestContext, purpose: Purpose) -> Result<(), Finding> {
+        let outcome = match purpose {
+            Purpose::Request => {
+                let reading = ctx.with_deadline(ctx.deadline.at_most(QUORUM_TIMEOUT));
+                self.read_known_bucket(&reading).await.map(drop).map_err(|error| error.to_string())
+            }
+            Purpose::Metric if self.metadata.may_route() => Ok(()),
+            Purpose::Metric => Err("its session is not renewed".to_owned()),
+        };
+        outcome.map_err(|why| {
+            // The quorum that returns may be a restored one.
+            *self.restore.lock() = None;
+            self.without_quorum(&why)
+        })
+    }
+
+    fn without_quorum(&self, why: &str) -> Finding {
+        let members = self.node.config().meta.join(", ");
+        let text = format!("cannot reach the metadata quorum at {members}: {why}");
+        Finding::new(Reason::QuorumUnavailable, Subject::ThisBroker, text)
+    }
+
+    /// Names only what the caller may describe.
+    pub(super) fn message(&self, ctx: &RequestContext, finding: &Finding) -> String {
         let name =
             |id| self.metadata.topic_name_of(id).filter(|name| may_describe(ctx, Resource::Topic(name)));
         let broker = &self.node.config().name;
-        summarize(findings, |finding| match &finding.subject {
+        match &finding.subject {
             Subject::Queue(Some(queue)) if !may_describe(ctx, Resource::Group(queue.as_str())) => {
                 Finding { subject: Subject::Queue(None), ..finding.clone() }.message(broker, name)
             }
             _ => finding.message(broker, name),
-        })
+        }
     }
 
     /// These brokers have no session, so they are not among the others.
-    async fn isolated_brokers(&self, ctx: &RequestContext) -> Vec<Problem> {
-        let names =
-            if ctx.forwarded { Vec::new() } else { Box::pin(self.availability.isolated_brokers()).await };
-        let problem = |name: String| Problem {
-            reason: BROKER_ISOLATED.to_owned(),
-            message: format!("broker {name} is running, but is cut off from the metadata quorum"),
-            offload: false,
-        };
-        names.into_iter().map(problem).collect()
+    async fn isolated_brokers(&self, purpose: Purpose) -> Vec<Finding> {
+        if purpose == Purpose::Metric {
+            return Vec::new();
+        }
+        let text = "is running, but is cut off from the metadata quorum";
+        let names = self.availability.isolated_brokers().await;
+        names
+            .into_iter()
+            .map(|name| Finding::new(Reason::BrokerIsolated, Subject::Broker(name), text))
+            .collect()
     }
 
-    async fn problems_of_others(&self, ctx: &RequestContext) -> Vec<Problem> {
-        let others = if ctx.forwarded { Vec::new() } else { self.metadata.other_brokers() };
+    /// Returns the brokers that do not respond, and what the others report.
+    async fn ask_other_brokers(
+        &self,
+        ctx: &RequestContext,
+        purpose: Purpose,
+    ) -> (Vec<Finding>, Vec<Problem>) {
+        let others = if purpose == Purpose::Request { self.metadata.other_brokers() } else { Vec::new() };
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(PEER_TIMEOUT));
         let responses = join_all(others.iter().map(|other| self.router.send(ctx, other, AskBroker))).await;
-        let mut problems = Vec::new();
+        let (mut unreachable, mut reported) = (Vec::new(), Vec::new());
         for (address, response) in others.iter().zip(responses) {
             match response {
-                Ok(reported) => problems.extend(reported),
-                Err(error) => {
-                    let text = format!("gets no report from the broker at {address}: {error}");
-                    let finding = Finding::new("BrokerUnreachable", Subject::ThisBroker, text);
-                    problems.extend(self.describe(ctx, &[finding]));
-                }
+                Ok(problems) => reported.extend(problems),
+                Err(error) => unreachable.push(no_report(address, &error)),
             }
         }
-        problems
+        (unreachable, reported)
     }
 }
 
-/// Asks another broker for its own problems.
+pub(super) fn no_report(address: &str, error: &RequestError) -> Finding {
+    let text = format!("gets no report from the broker at {address}: {error}");
+    Finding::new(Reason::BrokerUnreachable, Subject::ThisBroker, text)
+}
+
+/// Asks another broker for its own problems and warnings.
 struct AskBroker;
 
 impl Call for AskBroker {

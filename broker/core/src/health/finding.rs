@@ -4,18 +4,23 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
-use crate::{api::Problem, names::without_secret};
+use crate::{
+    api::{HealthReason as Reason, Problem},
+    names::without_secret,
+};
 
-/// A failure is reported once it has lasted this long. Failovers and restarts cause shorter ones.
-pub(super) const LASTING: Duration = Duration::from_secs(10);
 /// A broker describes this many findings for each reason, and counts the rest.
 const EXAMPLES: usize = 3;
+/// The most findings of one reason, over all members. Only one broker reports on redundancy, so it may describe as many.
+pub(super) const MAX_PER_REASON: usize = 10;
 /// Errors of an object store can contain a whole web page.
 const MAX_TEXT_CHARS: usize = 1_000;
 
 /// What a finding is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
+    /// The text is a whole sentence.
+    InText,
     Cluster,
     ThisBroker,
     Broker(String),
@@ -34,16 +39,28 @@ pub(super) enum Subject {
 /// A failure, without the names that a caller may not be allowed to see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Finding {
-    pub(super) reason: &'static str,
+    pub(super) reason: Reason,
     pub(super) subject: Subject,
     /// The rest of a sentence that starts with the subject.
     pub(super) text: String,
     pub(super) offload: bool,
+    /// How long it has lasted, if it may heal by itself.
+    pub(super) lasted: Option<Duration>,
 }
 
 impl Finding {
-    pub(super) fn new(reason: &'static str, subject: Subject, text: impl Into<String>) -> Self {
-        Self { reason, subject, text: text.into(), offload: false }
+    pub(super) fn new(reason: Reason, subject: Subject, text: impl Into<String>) -> Self {
+        Self { reason, subject, text: text.into(), offload: false, lasted: None }
+    }
+
+    /// Marks it as one that may heal by itself.
+    pub(super) fn lasting(self, lasted: Duration) -> Self {
+        Self { lasted: Some(lasted), ..self }
+    }
+
+    /// Whether it is past the delay of its reason.
+    pub(super) fn counts(&self) -> bool {
+        self.lasted.is_none_or(|lasted| lasted >= self.reason.row().delay)
     }
 
     pub(super) fn of_offload(self) -> Self {
@@ -52,7 +69,10 @@ impl Finding {
 
     /// `topic_name` returns `None` for a topic that the caller may not describe.
     pub(super) fn message(&self, broker: &str, topic_name: impl Fn(TopicId) -> Option<String>) -> String {
+        let printable = |c: char| if c.is_control() { ' ' } else { c };
+        let text: String = self.text.chars().take(MAX_TEXT_CHARS).map(printable).collect();
         let subject = match self.subject {
+            Subject::InText => return text,
             Subject::Cluster => "the cluster".to_owned(),
             Subject::ThisBroker => format!("broker {broker}"),
             Subject::Broker(ref name) => format!("broker {name}"),
@@ -68,30 +88,30 @@ impl Finding {
             Subject::Partition(id) => topic_name(id.topic)
                 .map_or_else(|| "a partition".to_owned(), |name| format!("partition {name}/{}", id.index)),
         };
-        let printable = |c: char| if c.is_control() { ' ' } else { c };
-        format!("{subject} {}", self.text.chars().take(MAX_TEXT_CHARS).map(printable).collect::<String>())
+        format!("{subject} {text}")
     }
 }
 
 /// The first findings of each reason, in their order. The last one of a reason says how many are left out.
 pub(super) fn summarize(findings: &[Finding], message: impl Fn(&Finding) -> String) -> Vec<Problem> {
-    let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut totals: BTreeMap<Reason, usize> = BTreeMap::new();
     for finding in findings {
         *totals.entry(finding.reason).or_default() += 1;
     }
-    let (mut shown, mut problems) = (BTreeMap::<&str, usize>::new(), Vec::new());
+    let (mut shown, mut problems) = (BTreeMap::<Reason, usize>::new(), Vec::new());
     for finding in findings {
         let count = shown.entry(finding.reason).or_default();
         *count += 1;
-        if *count > EXAMPLES {
+        let examples = if finding.reason == Reason::ReducedRedundancy { MAX_PER_REASON } else { EXAMPLES };
+        if *count > examples {
             continue;
         }
         let mut message = message(finding);
-        let left_out = totals.get(finding.reason).map_or(0, |total| total.saturating_sub(EXAMPLES));
-        if *count == EXAMPLES && left_out > 0 {
+        let left_out = totals.get(&finding.reason).map_or(0, |total| total.saturating_sub(examples));
+        if *count == examples && left_out > 0 {
             message += &format!(" (and {left_out} more like this)");
         }
-        problems.push(Problem { reason: finding.reason.to_owned(), message, offload: finding.offload });
+        problems.push(Problem { offload: finding.offload, ..Problem::new(finding.reason, message) });
     }
     problems
 }
@@ -102,7 +122,7 @@ mod tests {
 
     fn unreadable(topic: u64, index: u32) -> Finding {
         let partition = PartitionId { topic: TopicId(topic), index };
-        Finding::new("ReadsFailing", Subject::Partition(partition), "cannot be read: no\nobject")
+        Finding::new(Reason::ReadsFailing, Subject::Partition(partition), "cannot be read: no\nobject")
     }
 
     fn message(finding: &Finding) -> String {
@@ -113,14 +133,16 @@ mod tests {
     fn a_message_is_one_short_line_that_names_only_visible_topics() {
         assert_eq!(message(&unreadable(1, 3)), "partition orders/3 cannot be read: no object");
         assert_eq!(message(&unreadable(2, 3)), "a partition cannot be read: no object");
-        let long = Finding::new("Unreachable", Subject::ThisBroker, "é".repeat(5_000));
+        let long = Finding::new(Reason::Unreachable, Subject::ThisBroker, "é".repeat(5_000));
         assert_eq!(message(&long), format!("broker broker-0 {}", "é".repeat(1_000)));
     }
 
     #[test]
     fn many_findings_of_one_reason_do_not_hide_another() {
         let mut findings: Vec<_> = (0..10).map(|index| unreadable(1, index)).collect();
-        findings.push(Finding::new("Unreachable", Subject::ThisBroker, "cannot use the bucket").of_offload());
+        findings.push(
+            Finding::new(Reason::Unreachable, Subject::ThisBroker, "cannot use the bucket").of_offload(),
+        );
         let problems = summarize(&findings, message);
         let listed: Vec<_> = problems.iter().map(|p| (p.message.as_str(), p.offload)).collect();
         let expected = [

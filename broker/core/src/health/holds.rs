@@ -2,8 +2,11 @@
 
 use tidemill_types::hold::Holds;
 
-use super::Diagnostics;
-use crate::api::Problem;
+use super::{
+    Diagnostics,
+    finding::{Finding, Subject},
+};
+use crate::api::HealthReason as Reason;
 
 impl Diagnostics {
     /// The holds, and the age of the oldest in seconds.
@@ -18,14 +21,14 @@ impl Diagnostics {
     }
 
     /// It names no topic, because the caller may not be allowed to describe it.
-    pub(super) fn hold_warning(&self) -> Option<Problem> {
+    pub(super) fn hold_warning(&self) -> Option<Finding> {
         let (holds, _) = self.holds();
         let count = holds.topics + holds.groups;
         let held = if count == 1 { "topic, queue or group is" } else { "topics, queues or groups are" };
         let message = format!(
             "{count} {held} held after a restore, so retention and other limits delete nothing: see `tidemill admin hold list`"
         );
-        (count > 0).then(|| Problem { reason: "RestoreHold".into(), message, offload: false })
+        (count > 0).then(|| Finding::new(Reason::RestoreHold, Subject::InText, message))
     }
 
     pub(super) fn note_holds(&self) {

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::{OffloadStatus, RecoveryStatus},
+    api::{HealthReason as Reason, OffloadStatus, RecoveryStatus},
     deadline::Deadline,
     error::RequestError,
 };
@@ -118,6 +118,12 @@ impl Diagnostics {
         Ok(())
     }
 
+    pub(super) fn bucket_wait(&self) -> Option<Finding> {
+        let status =
+            self.bucket_status().filter(|status| status.reason == tidemill_offload::StoreError::WAITING)?;
+        Some(Finding::new(Reason::WaitingForBucket, Subject::InText, status.error))
+    }
+
     pub(super) fn bucket_findings(&self) -> Vec<Finding> {
         let (remembered, status) = (self.bucket.lock().clone(), self.bucket_status());
         let own = status.as_ref().and_then(|status| status.url.as_deref());
@@ -125,7 +131,8 @@ impl Diagnostics {
             let failing = status.as_ref().filter(|status| {
                 !status.error.is_empty() && !tidemill_offload::StoreError::is_expected(status.reason)
             })?;
-            Some((failing.reason, format!("cannot use the bucket: {}", failing.error)))
+            let reason = Reason::named(failing.reason).unwrap_or(Reason::Unreachable);
+            Some((reason, format!("cannot use the bucket: {}", failing.error)))
         });
         let finding = problem.map(|(reason, text)| Finding::new(reason, Subject::ThisBroker, text));
         // A broker that cannot use the bucket knows nothing about the recovery point.
@@ -137,12 +144,12 @@ impl Diagnostics {
 fn stalled(recovery: &RecoveryStatus) -> Option<Finding> {
     recovery.stalled.then(|| {
         let text = format!("cannot advance its recovery point: {}", recovery.held_back_by);
-        Finding::new("RecoveryPointStalled", Subject::Cluster, text)
+        Finding::new(Reason::RecoveryPointStalled, Subject::Cluster, text)
     })
 }
 
 /// The reason and the text, if a broker with the bucket `own` does not fit the cluster.
-fn compare(remembered: &Remembered, own: Option<&str>) -> Option<(&'static str, String)> {
+fn compare(remembered: &Remembered, own: Option<&str>) -> Option<(Reason, String)> {
     let KnownBucket { url, has_ledgers } = &remembered.known;
     match (url.as_deref(), own) {
         (None, None) if !*has_ledgers => None,
@@ -154,10 +161,10 @@ fn compare(remembered: &Remembered, own: Option<&str>) -> Option<(&'static str, 
             if !*has_ledgers {
                 text += ", or run `tidemill admin forget-bucket`";
             }
-            Some(("BucketNotConfigured", text))
+            Some((Reason::BucketNotConfigured, text))
         }
         (Some(url), Some(own)) if remembered.was_own && url != own => {
-            Some(("BucketMismatch", format!("offloads to {own}, but another broker offloads to {url}")))
+            Some((Reason::BucketMismatch, format!("offloads to {own}, but another broker offloads to {url}")))
         }
         (_, Some(_)) => None,
     }
@@ -176,7 +183,7 @@ mod tests {
         assert_eq!(compare(&remembered(None, false, false), None), None);
         let remedy = |url, has_ledgers| {
             let (reason, text) = compare(&remembered(url, has_ledgers, false), None).unwrap();
-            assert_eq!(reason, "BucketNotConfigured");
+            assert_eq!(reason, Reason::BucketNotConfigured);
             text.split_once("; ").unwrap().1.to_owned()
         };
         assert_eq!(remedy(Some("s3://a"), true), "start it with --offload s3://a");
@@ -200,6 +207,6 @@ mod tests {
         assert_eq!(compare(&remembered(Some("s3://a"), true, true), Some("s3://a")), None);
         assert_eq!(compare(&remembered(Some("s3://a"), true, false), Some("s3://b")), None);
         let differs = compare(&remembered(Some("s3://a"), true, true), Some("s3://b"));
-        assert_eq!(differs.unwrap().0, "BucketMismatch");
+        assert_eq!(differs.unwrap().0, Reason::BucketMismatch);
     }
 }

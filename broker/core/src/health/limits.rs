@@ -1,25 +1,20 @@
-//! Warns of the disks and the limits that are nearly used up, before they stop writes. The quorum's leader reports its own limits.
-
-use std::{collections::BTreeMap, time::Duration};
+//! Warns of the limits that are nearly used up, before they stop writes. The quorum's leader reports its own limits.
 
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tidemill_metadata::limits::MAX_CHAIN;
 use tidemill_runtime::open_files;
-use tidemill_types::{
-    GroupName, PartitionId,
-    usage::{NEAR_LIMIT, Usage},
-};
+use tidemill_types::{ErrorCode, GroupName, PartitionId, usage::Usage};
 
 use super::{
     Diagnostics,
+    check::{PEER_TIMEOUT, Purpose, no_report},
     finding::{Finding, Subject},
 };
 use crate::{
     access::RequestContext,
-    admin::bookies::ask_for_disks,
-    api::Problem,
+    api::HealthReason as Reason,
     error::RequestError,
     peers::{Forwarded, Service},
     routing::{AnyBroker, Scoped, declare_requests},
@@ -27,11 +22,6 @@ use crate::{
 
 /// The first byte of this request among those of [`Service::Statistics`].
 pub(crate) const LIMITS_TAG: u8 = 121;
-/// A broker responds from memory.
-const TIMEOUT: Duration = Duration::from_millis(1_500);
-/// A quorum member asks its file system.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
-const DISK_FILLING: &str = "DiskFilling";
 /// The most limits of one kind of holder that a broker reports.
 const MAX_REPORTED: usize = 100;
 
@@ -63,32 +53,24 @@ impl Diagnostics {
         dispatch(self, ctx, request)
     }
 
-    /// A broker or bookie that does not respond is left out, because it is reported as a problem.
-    pub(super) async fn limit_warnings(&self, ctx: &RequestContext) -> Vec<Problem> {
+    pub(super) async fn limit_findings(&self, ctx: &RequestContext, purpose: Purpose) -> Vec<Finding> {
         let (own, others) =
-            (RequestContext::system(ctx.deadline.at_most(TIMEOUT)), self.metadata.other_brokers());
+            (RequestContext::system(ctx.deadline.at_most(PEER_TIMEOUT)), self.metadata.named_other_brokers());
         let requests =
-            join_all(others.iter().map(|other| self.router.send(&own, other, Scoped((), AskLimits))));
-        let (responses, disks, of_quorum) = tokio::join!(
-            requests,
-            ask_for_disks(&self.metadata, &self.ownership, ctx.deadline),
-            self.filling_quorum_disks()
-        );
-        let mut findings = Vec::new();
-        for (bookie, disk) in disks {
-            let usage = Usage::bytes("disk space", disk.total_bytes - disk.free_bytes, disk.total_bytes);
-            if usage.is_near_limit() {
-                let name = self.metadata.mirror().table().member(bookie).map(|member| member.name.clone());
-                let subject = Subject::Bookie(name.unwrap_or_else(|| bookie.to_string()));
-                findings.push(Finding::new(DISK_FILLING, subject, usage.to_string()));
-            }
-        }
-        findings.extend(of_quorum);
-        let mut limits = self.own_limits();
-        for response in responses {
+            others.iter().map(|(_, address)| self.router.send(&own, address, Scoped((), AskLimits)));
+        let responses = join_all(requests).await;
+        let (mut findings, mut limits) = (Vec::new(), self.own_limits());
+        for ((name, address), response) in others.iter().zip(responses) {
             match response {
                 Ok(reported) => limits.extend(reported),
-                Err(error) => tracing::debug!(%error, "a broker does not report its limits"),
+                // Until an upgrade is finished, no broker is asked.
+                Err(error) if error.code() == ErrorCode::FeatureLevelTooLow => {}
+                Err(error) => {
+                    let text = format!("does not report its limits: {error}");
+                    findings.push(Finding::new(Reason::HealthUnknown, Subject::Broker(name.clone()), text));
+                    // The check for the metric sends that broker no other request.
+                    findings.extend((purpose == Purpose::Metric).then(|| no_report(address, &error)));
+                }
             }
         }
         for (holder, text) in limits {
@@ -97,24 +79,9 @@ impl Diagnostics {
                 Holder::Partition(id) => Subject::Partition(id),
                 Holder::Queue(name) => Subject::Queue(Some(name)),
             };
-            findings.push(Finding::new(NEAR_LIMIT, subject, text));
+            findings.push(Finding::new(Reason::NearLimit, subject, text));
         }
-        self.describe(ctx, &findings)
-    }
-
-    async fn filling_quorum_disks(&self) -> Vec<Finding> {
-        // A member can be known under several addresses.
-        let mut found = BTreeMap::new();
-        for (address, status) in self.metadata.client().status_of_all_within(QUORUM_TIMEOUT).await {
-            let Ok(status) = status else { continue };
-            let used = status.total_bytes.saturating_sub(status.free_bytes);
-            let usage = Usage::bytes("disk space", used, status.total_bytes);
-            if usage.is_near_limit() {
-                let finding = Finding::new(DISK_FILLING, Subject::QuorumMember(address), usage.to_string());
-                found.insert(status.node, finding);
-            }
-        }
-        found.into_values().collect()
+        findings
     }
 
     fn own_limits(&self) -> Vec<(Holder, String)> {

@@ -1,18 +1,17 @@
 //! The failures that only this broker knows about.
 
+use std::time::Duration;
+
 use tidemill_partition_log::{Activity, Failure};
 use tidemill_types::{ErrorCode, GroupName, Subcode};
 
 use super::{
     Diagnostics,
-    finding::{Finding, LASTING, Subject},
+    finding::{Finding, Subject},
+    members::LOG_BEHIND,
     shared::is_in_use,
 };
-use crate::{access::RequestContext, availability::State, error::RequestError};
-
-pub(super) const BROKER_ISOLATED: &str = "BrokerIsolated";
-const BOOKIES_UNREACHABLE: &str = "BookiesUnreachable";
-const BROKER_STALLED: &str = "BrokerStalled";
+use crate::{access::RequestContext, api::HealthReason as Reason, availability::State, error::RequestError};
 
 impl Diagnostics {
     /// Causes come before their effects.
@@ -21,9 +20,9 @@ impl Diagnostics {
         let state = self.availability.state();
         if let Some(why) = state.problem() {
             let reason = match state {
-                State::Stalled => BROKER_STALLED,
-                _ if state.is_isolated() => BROKER_ISOLATED,
-                _ => BOOKIES_UNREACHABLE,
+                State::Stalled => Reason::BrokerStalled,
+                _ if state.is_isolated() => Reason::BrokerIsolated,
+                _ => Reason::BookiesUnreachable,
             };
             findings.push(Finding::new(reason, Subject::ThisBroker, format!("is not ready: {why}")));
         }
@@ -35,8 +34,31 @@ impl Diagnostics {
         findings
     }
 
+    pub(super) fn local_warnings(&self) -> Vec<Finding> {
+        let slow = self.ownership.logs().ledgers.slow_bookies();
+        let table = self.metadata.mirror().table();
+        let broker = &self.node.config().name;
+        let mut warnings = Vec::new();
+        for slow in slow {
+            let Some(bookie) = table.member(slow.bookie).filter(|bookie| bookie.is_working()) else {
+                continue;
+            };
+            let text = format!(
+                "is slow: it needs {} ms for a write, and the others of its pool {} ms; broker {broker} {} it",
+                slow.latency.as_millis(),
+                slow.peer_latency.as_millis(),
+                if slow.is_avoided { "avoids" } else { "cannot avoid" }
+            );
+            warnings.push(Finding::new(Reason::SlowBookie, Subject::Bookie(bookie.name.clone()), text));
+        }
+        if tidemill_runtime::logs::is_behind() {
+            warnings.push(Finding::new(Reason::LogBehind, Subject::ThisBroker, LOG_BEHIND));
+        }
+        warnings
+    }
+
     fn log_findings(&self) -> Vec<Finding> {
-        let mut failures = self.ownership.logs().failures.lasting(LASTING);
+        let mut failures = self.ownership.logs().failures.lasting(Duration::ZERO);
         failures.retain(|f| {
             // A request may still hold a log that this broker has given up.
             let log = self.ownership.owned().log(f.partition).filter(|log| log.epoch() == f.epoch);
@@ -58,7 +80,7 @@ impl Diagnostics {
         for bookie in stalled.into_iter().filter_map(|id| table.member(id)).filter(|m| m.is_working()) {
             let text =
                 format!("gets no writes confirmed by bookie {}, while other bookies work", bookie.name);
-            findings.push(Finding::new("BookieStalled", Subject::ThisBroker, text));
+            findings.push(Finding::new(Reason::BookieStalled, Subject::ThisBroker, text));
         }
         findings
     }
@@ -75,52 +97,49 @@ impl Diagnostics {
         ] {
             for (id, why) in stopped {
                 let text = format!("does not serve its {what}: {why}");
-                suspects.push(Finding::new("CoordinatorUnavailable", Subject::Partition(id), text));
+                suspects.push(Finding::new(Reason::CoordinatorUnavailable, Subject::Partition(id), text));
             }
         }
         if self.availability.lacks_bookies() && self.availability.state() != State::WithoutBookies {
             suspects.push(Finding::new(
-                BOOKIES_UNREACHABLE,
+                Reason::BookiesUnreachable,
                 Subject::ThisBroker,
                 "cannot reach enough bookies",
             ));
         }
         if self.availability.is_stalled() && self.availability.state() != State::Stalled {
             let text = "cannot finish its writes to the bookies";
-            suspects.push(Finding::new(BROKER_STALLED, Subject::ThisBroker, text));
+            suspects.push(Finding::new(Reason::BrokerStalled, Subject::ThisBroker, text));
         }
         suspects.extend(self.bookies_without_progress());
         for address in self.availability.relayed() {
             let text = format!("reaches the broker at {address} only through another broker");
-            suspects.push(Finding::new("BrokerUnreachable", Subject::ThisBroker, text));
+            suspects.push(Finding::new(Reason::BrokerUnreachable, Subject::ThisBroker, text));
         }
         if let Some(why) = self.listeners.advertising_error() {
             let text = format!("cannot be found by Kafka clients: {why}");
-            suspects.push(Finding::new("ListenersNotAdvertised", Subject::ThisBroker, text));
+            suspects.push(Finding::new(Reason::ListenersNotAdvertised, Subject::ThisBroker, text));
         }
         for why in self.access.issuers_without_keys() {
             let text = format!("cannot verify tokens: {why}");
-            suspects.push(Finding::new("IssuerUnavailable", Subject::ThisBroker, text));
+            suspects.push(Finding::new(Reason::IssuerUnavailable, Subject::ThisBroker, text));
         }
         suspects
     }
 }
 
-/// The reason of a partition whose ledgers do not reach the bucket.
-pub(super) const UPLOADS_FAILING: &str = "UploadsFailing";
-
 fn of_log(failure: &Failure) -> Finding {
     let (reason, what) = match failure.activity {
-        Activity::Takeover => ("TakeoverStalled", "cannot be opened"),
-        Activity::Write => ("WritesStalled", "cannot be written"),
-        Activity::Read => ("ReadsFailing", "cannot be read"),
-        Activity::Upload => (UPLOADS_FAILING, "cannot be uploaded to the bucket"),
-        Activity::Compaction => ("CompactionFailing", "cannot be compacted"),
+        Activity::Takeover => (Reason::TakeoverStalled, "cannot be opened"),
+        Activity::Write => (Reason::WritesStalled, "cannot be written"),
+        Activity::Read => (Reason::ReadsFailing, "cannot be read"),
+        Activity::Upload => (Reason::UploadsFailing, "cannot be uploaded to the bucket"),
+        Activity::Compaction => (Reason::CompactionFailing, "cannot be compacted"),
     };
     let text = format!("{what}: {}", failure.error);
     Finding {
         offload: failure.activity == Activity::Upload,
-        ..Finding::new(reason, Subject::Partition(failure.partition), text)
+        ..Finding::new(reason, Subject::Partition(failure.partition), text).lasting(failure.lasted)
     }
 }
 
@@ -142,5 +161,5 @@ fn of_dead_letters((queue, error): (GroupName, RequestError)) -> Finding {
         _ => "a destination refuses them",
     };
     let text = format!("has dead letters that cannot move: {why} ({code})");
-    Finding::new("DeadLettersStuck", Subject::Queue(Some(queue)), text)
+    Finding::new(Reason::DeadLettersStuck, Subject::Queue(Some(queue)), text)
 }

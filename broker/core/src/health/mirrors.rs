@@ -4,7 +4,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::MirrorProblemKind;
+use crate::api::{HealthReason as Reason, MirrorProblemKind};
 
 impl Diagnostics {
     /// A source that restarts or moves a partition causes these for a moment.
@@ -13,9 +13,13 @@ impl Diagnostics {
         for (mirror, why) in self.mirrors.unreachable_sources() {
             let subject = Subject::Mirror(mirror);
             suspects.push(if MirrorProblemKind::of_failed_contact(&why) == MirrorProblemKind::SourceTooOld {
-                Finding::new("MirrorSourceTooOld", subject, format!("cannot copy: {why}"))
+                Finding::new(Reason::MirrorSourceTooOld, subject, format!("cannot copy: {why}"))
             } else {
-                Finding::new("MirrorSourceUnreachable", subject, format!("cannot reach its source: {why}"))
+                Finding::new(
+                    Reason::MirrorSourceUnreachable,
+                    subject,
+                    format!("cannot reach its source: {why}"),
+                )
             });
         }
         for (mirror, reason) in self.mirrors.refused_topics() {
@@ -23,19 +27,19 @@ impl Diagnostics {
                 "does not copy all its topics: {}; see `tidemill mirror describe {mirror}`",
                 reason.name()
             );
-            suspects.push(Finding::new("MirrorTopicStopped", Subject::Mirror(mirror), text));
+            suspects.push(Finding::new(Reason::MirrorTopicStopped, Subject::Mirror(mirror), text));
         }
         for mirror in self.mirrors.failing_registries() {
             let text =
                 format!("does not copy all schemas; `tidemill mirror describe {mirror}` has the error");
-            suspects.push(Finding::new("MirrorCopyFailing", Subject::Mirror(mirror), text));
+            suspects.push(Finding::new(Reason::MirrorCopyFailing, Subject::Mirror(mirror), text));
         }
         // The error can name a topic that the caller may not describe.
         for (mirror, partition) in self.mirrors.failing_partitions() {
             let text = format!(
                 "cannot be copied from its source; `tidemill mirror describe {mirror}` has the error"
             );
-            suspects.push(Finding::new("MirrorCopyFailing", Subject::Partition(partition), text));
+            suspects.push(Finding::new(Reason::MirrorCopyFailing, Subject::Partition(partition), text));
         }
         suspects
     }
@@ -44,7 +48,7 @@ impl Diagnostics {
         let mut findings = Vec::new();
         for (mirror, topic, reason) in self.mirrors.stopped_topics() {
             let text = format!("has stopped following the source of mirror {mirror}: {}", reason.name());
-            findings.push(Finding::new("MirrorTopicStopped", Subject::Topic(topic), text));
+            findings.push(Finding::new(Reason::MirrorTopicStopped, Subject::Topic(topic), text));
         }
         findings
     }

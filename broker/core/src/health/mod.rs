@@ -1,29 +1,30 @@
-//! Finds out why requests keep failing. It only reports: readiness, placement and upgrades never depend on it, because a restart
-//! cures few of these failures.
+//! The one place that decides whether the cluster is healthy: `check` gathers observations, and `evaluate` turns them into reasons.
+//! It only reports: readiness, placement and upgrades never depend on it, because a restart cures few of these failures.
 
 mod check;
-mod damage;
-mod disks;
+mod evaluate;
 mod finding;
 mod holds;
 mod known_bucket;
 mod limits;
 mod local;
-mod logs;
+mod members;
 mod mirrors;
+mod observe_members;
 mod rebuild;
 mod routes;
 mod shared;
 mod stored_time;
 mod tasks;
-mod warnings;
+#[cfg(test)]
+mod tests;
 mod watch;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use self::{known_bucket::Remembered, watch::Suspects};
+use self::{known_bucket::Remembered, rebuild::RestoreState, watch::Suspects};
 pub(crate) use self::{limits::LIMITS_TAG, watch::run};
 use crate::{
     access::Access,
@@ -61,6 +62,8 @@ pub struct Diagnostics {
     availability: Arc<Availability>,
     suspects: Mutex<Suspects>,
     bucket: Mutex<Remembered>,
+    /// What the quorum last reported.
+    restore: Mutex<Option<RestoreState>>,
     /// The last warnings of the quorum's leader.
     warnings: Mutex<Vec<Problem>>,
 }
@@ -83,6 +86,7 @@ impl Diagnostics {
         Self {
             suspects: Mutex::default(),
             bucket: Mutex::default(),
+            restore: Mutex::default(),
             warnings: Mutex::default(),
             node,
             access,

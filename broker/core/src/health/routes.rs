@@ -4,7 +4,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::RouteSummary;
+use crate::api::{HealthReason as Reason, RouteSummary};
 
 impl Diagnostics {
     /// One finding for each owner. It names no route, because the caller may not be allowed to describe its ends.
@@ -15,7 +15,7 @@ impl Diagnostics {
                 "has {} stopped {noun} of user {user}; see `tidemill user routes {user} --stopped`",
                 routes.count
             );
-            Finding::new("RoutesStopped", Subject::Cluster, text)
+            Finding::new(Reason::RoutesStopped, Subject::Cluster, text)
         };
         self.exchanges.stopped_routes().await.by_user.iter().map(finding).collect()
     }

@@ -7,7 +7,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::metadata::live_owner;
+use crate::{api::HealthReason as Reason, metadata::live_owner};
 
 impl Diagnostics {
     pub(super) fn shared_findings(&self) -> Vec<Finding> {
@@ -19,7 +19,7 @@ impl Diagnostics {
             findings.extend(topics_with_too_few_bookies(&self.metadata.mirror().table()));
         }
         let ownerless = without_owner(&self.metadata.mirror().table());
-        let no_owner = |id| Finding::new("NoOwner", Subject::Partition(id), "has no owner");
+        let no_owner = |id| Finding::new(Reason::NoOwner, Subject::Partition(id), "has no owner");
         findings.extend(self.lastingly_ownerless(ownerless).into_iter().map(no_owner));
         findings.extend(self.lasting(self.shared_suspects()));
         findings.extend(self.stopped_mirror_topics());
@@ -31,7 +31,7 @@ impl Diagnostics {
         let mut suspects = Vec::new();
         if self.groups.is_restoring() {
             let text = "does not serve some groups until their restored offsets are stored";
-            suspects.push(Finding::new("RestorePending", Subject::Cluster, text));
+            suspects.push(Finding::new(Reason::RestorePending, Subject::Cluster, text));
         }
         suspects
     }
@@ -63,16 +63,16 @@ struct Bookies {
 
 impl Bookies {
     /// The reason and its explanation, if a topic with this ack quorum cannot be written.
-    fn refusal(self, needed: usize, is_internal: bool) -> Option<(&'static str, &'static str)> {
+    fn refusal(self, needed: usize, is_internal: bool) -> Option<(Reason, &'static str)> {
         let usable = self.writable + if is_internal { self.with_headroom } else { 0 };
         if usable >= needed {
             None
         } else if self.writable + self.full < needed {
-            Some(("NotEnoughBookies", "too few bookies are available"))
+            Some((Reason::NotEnoughBookies, "too few bookies are available"))
         } else if is_internal {
-            Some(("NoHeadroom", "the bookies' disks have no room even for the writes of consumers"))
+            Some((Reason::NoHeadroom, "the bookies' disks have no room even for the writes of consumers"))
         } else {
-            Some(("DiskFull", "the bookies' disks are full"))
+            Some((Reason::DiskFull, "the bookies' disks are full"))
         }
     }
 }
@@ -106,7 +106,7 @@ fn topics_with_too_few_bookies(table: &MetaTable) -> Vec<Finding> {
         if (usize::from(ack_quorum)..usize::from(copies)).contains(&bookies) {
             let text =
                 format!("has a replication factor of {copies}, but the cluster has only {bookies} bookies");
-            findings.push(Finding::new("NotEnoughBookies", Subject::Topic(topic.id), text));
+            findings.push(Finding::new(Reason::NotEnoughBookies, Subject::Topic(topic.id), text));
         }
     }
     findings
@@ -123,8 +123,8 @@ mod tests {
             [false, true].map(|is_internal| bookies.refusal(2, is_internal).map(|(reason, _)| reason))
         };
         assert_eq!(reasons(2, 1, 0), [None, None]);
-        assert_eq!(reasons(1, 2, 1), [Some("DiskFull"), None]);
-        assert_eq!(reasons(0, 3, 1), [Some("DiskFull"), Some("NoHeadroom")]);
-        assert_eq!(reasons(0, 1, 1), [Some("NotEnoughBookies"); 2]);
+        assert_eq!(reasons(1, 2, 1), [Some(Reason::DiskFull), None]);
+        assert_eq!(reasons(0, 3, 1), [Some(Reason::DiskFull), Some(Reason::NoHeadroom)]);
+        assert_eq!(reasons(0, 1, 1), [Some(Reason::NotEnoughBookies); 2]);
     }
 }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource},
+    api::HealthReason as Reason,
     error::RequestError,
 };
 
@@ -39,7 +40,7 @@ impl Diagnostics {
                 "has stored the time {stored}, which is ahead of its clocks, so retention is paused until then: \
                  if the clocks are right, run `tidemill admin lower-time`"
             );
-            Finding::new("StoredTimeAhead", Subject::Cluster, text)
+            Finding::new(Reason::StoredTimeAhead, Subject::Cluster, text)
         })
     }
 

@@ -8,9 +8,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::access::RequestContext;
-
-pub(super) const TASK_FAILING: &str = "BackgroundTaskFailing";
+use crate::{access::RequestContext, api::HealthReason as Reason};
 
 impl Diagnostics {
     /// Suspects, so that a task has time to retry after an outage. There are none without a session: most tasks need the
@@ -30,7 +28,7 @@ fn of_task(ctx: &RequestContext, failure: &Failure) -> Finding {
     let error = if is_shown { failure.error.as_str() } else { "the broker's log has the error" };
     let since = Timestamp::from_second(failure.since_ms / 1_000).unwrap_or(Timestamp::MAX);
     Finding::new(
-        TASK_FAILING,
+        Reason::BackgroundTaskFailing,
         Subject::Task(failure.task),
         format!("has been failing since {since}: {error}"),
     )

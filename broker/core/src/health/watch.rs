@@ -12,19 +12,19 @@ use tokio::time::Instant;
 
 use super::{
     Diagnostics,
-    finding::{Finding, LASTING, Subject},
-    local::UPLOADS_FAILING,
+    finding::{Finding, Subject, summarize},
     shared::without_owner,
-    tasks::TASK_FAILING,
 };
-use crate::{access::RequestContext, deadline::Deadline};
+use crate::{access::RequestContext, api::HealthReason as Reason, deadline::Deadline};
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The time between two checks for the metric. Each asks every member.
+const METRIC_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Since when each suspect has been seen at every look.
 #[derive(Default)]
 pub(super) struct Suspects {
-    findings: BTreeMap<(&'static str, Subject), Instant>,
+    findings: BTreeMap<(Reason, Subject), Instant>,
     /// The partitions without an owner, in order. They are kept as plain IDs, because every broker sees all of them, and there are
     /// most of them while the cluster is busiest.
     ownerless: Vec<(PartitionId, Instant)>,
@@ -39,9 +39,9 @@ impl Suspects {
         }
     }
 
-    fn has_lasted(&self, finding: &Finding, now: Instant) -> bool {
+    fn with_age(&self, finding: Finding, now: Instant) -> Finding {
         let since = self.findings.get(&(finding.reason, finding.subject.clone()));
-        since.is_some_and(|since| now >= *since + LASTING)
+        finding.lasting(since.map_or(Duration::ZERO, |since| now.saturating_duration_since(*since)))
     }
 
     fn observe_ownerless(&mut self, current: &[PartitionId], now: Instant) {
@@ -62,27 +62,31 @@ pub(crate) async fn run(diagnostics: Arc<Diagnostics>) {
         // With jitter, a suspect would need one more look.
         Box::pin(async { Next::After(INTERVAL) })
     });
-    tokio::join!(looks, diagnostics.follow_bucket());
+    let task = diagnostics.node.background().task("health metric").first_after(INTERVAL);
+    let checks = task.run(|| async {
+        diagnostics.update_metric().await;
+        Next::After(METRIC_INTERVAL)
+    });
+    tokio::join!(looks, checks, diagnostics.follow_bucket());
 }
 
 impl Diagnostics {
-    /// Those of the current suspects that have lasted.
-    pub(super) fn lasting(&self, mut current: Vec<Finding>) -> Vec<Finding> {
+    /// Notes how long each of the current suspects has lasted.
+    pub(super) fn lasting(&self, current: Vec<Finding>) -> Vec<Finding> {
         let (suspects, now) = (self.suspects.lock(), Instant::now());
-        current.retain(|finding| suspects.has_lasted(finding, now));
-        current
+        current.into_iter().map(|finding| suspects.with_age(finding, now)).collect()
     }
 
     /// Those of these partitions that have had no owner for a while.
     pub(super) fn lastingly_ownerless(&self, mut current: Vec<PartitionId>) -> Vec<PartitionId> {
         let suspects = self.suspects.lock();
-        let now = Instant::now();
-        current.retain(|id| suspects.ownerless_since(*id).is_some_and(|since| now >= since + LASTING));
+        let (now, delay) = (Instant::now(), Reason::NoOwner.row().delay);
+        current.retain(|id| suspects.ownerless_since(*id).is_some_and(|since| now >= since + delay));
         current
     }
 
     /// Logs the problems whose reasons are not in `logged`, and returns all current reasons.
-    fn look(&self, logged: &BTreeSet<&'static str>) -> BTreeSet<&'static str> {
+    fn look(&self, logged: &BTreeSet<Reason>) -> BTreeSet<Reason> {
         let ctx = &RequestContext::system(Deadline::NONE);
         let mut suspects = self.shared_suspects();
         suspects.extend(self.local_suspects());
@@ -92,18 +96,21 @@ impl Diagnostics {
         self.suspects.lock().observe_ownerless(&ownerless, Instant::now());
 
         let mut findings = self.local_findings(ctx);
+        findings.retain(Finding::counts);
         let reasons: BTreeSet<_> = findings.iter().map(|finding| finding.reason).collect();
         let metrics = self.node.metrics();
         self.note_stored_time();
         self.note_holds();
         metrics.problems.set(i64::try_from(findings.len()).unwrap_or(i64::MAX));
-        metrics.bucket.note_uploads(reasons.contains(UPLOADS_FAILING));
+        metrics.bucket.note_uploads(reasons.contains(&Reason::UploadsFailing));
         if let Some(status) = self.bucket_status() {
             metrics.bucket.note_recovery(&status.recovery);
         }
         // A task logs its own failure.
-        findings.retain(|finding| !logged.contains(finding.reason) && finding.reason != TASK_FAILING);
-        for problem in self.describe(ctx, &findings) {
+        findings.retain(|finding| {
+            !logged.contains(&finding.reason) && finding.reason != Reason::BackgroundTaskFailing
+        });
+        for problem in summarize(&findings, |finding| self.message(ctx, finding)) {
             tracing::warn!(reason = problem.reason, problem = problem.message, "the broker is unhealthy");
         }
         reasons
@@ -116,17 +123,17 @@ mod tests {
 
     #[test]
     fn a_suspect_counts_only_if_it_was_seen_at_every_look_for_ten_seconds() {
-        let finding = Finding::new("RestorePending", Subject::Cluster, "waits");
+        let finding = Finding::new(Reason::RestorePending, Subject::Cluster, "waits");
         let (seen, start, mut suspects) =
             (std::slice::from_ref(&finding), Instant::now(), Suspects::default());
         let at = |seconds| start + Duration::from_secs(seconds);
         suspects.observe(seen, at(0));
         suspects.observe(seen, at(5));
-        assert!(!suspects.has_lasted(&finding, at(9)));
-        assert!(suspects.has_lasted(&finding, at(10)));
+        assert!(!suspects.with_age(finding.clone(), at(9)).counts());
+        assert!(suspects.with_age(finding.clone(), at(10)).counts());
         suspects.observe(&[], at(10));
         suspects.observe(seen, at(15));
-        assert!(!suspects.has_lasted(&finding, at(24)));
+        assert!(!suspects.with_age(finding.clone(), at(24)).counts());
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod compaction;
 mod dead_letters;
 mod declare;
 pub(crate) mod exchanges;
+pub(crate) mod health;
 pub(crate) mod lag;
 pub(crate) mod listeners;
 mod memory;
@@ -107,6 +108,7 @@ declare_metrics! {
         pub(crate) tenants: tenants::TenantMetrics;
         pub(crate) mirrors: mirrors::MirrorMetrics;
         pub(crate) bucket: bucket::BucketMetrics;
+        pub(crate) health: health::HealthMetrics;
         pub(crate) zones: zones::ZoneMetrics;
         pub(crate) usage: usage::UsageMetrics;
     }
@@ -150,6 +152,7 @@ impl BrokerMetrics {
             self.exchanges.fill(r);
             self.tenants.fill(r);
             self.mirrors.fill(r);
+            self.health.fill(r);
             self.zones.fill(r);
             r.register_collector(Box::new(self.usage.clone()));
             r.register_collector(Box::new(MemoryMetrics(memory.pools().all())));

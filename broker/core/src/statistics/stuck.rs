@@ -5,30 +5,30 @@ use futures::future::BoxFuture;
 use super::{Statistics, report::AskStuck};
 use crate::{
     access::{RequestContext, Resource, may_describe, require_caller},
-    api::StuckApplication,
+    api::{MissingBroker, StuckApplication},
     error::RequestError,
 };
 
+type Reported = (Vec<StuckApplication>, Vec<MissingBroker>);
+
 impl Statistics {
     /// The stuck groups and queues that the caller may describe, the longest stall first. A group's figures are up to 15 seconds
-    /// old. Those of a broker that does not respond, or runs a version before 0.5.0, are left out.
+    /// old. Also returns the brokers whose applications are unknown, because they do not respond or run a version before 0.5.0.
     ///
     /// # Errors
     /// The request is not authenticated.
     pub fn stuck_applications<'a>(
         &'a self,
         ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Vec<StuckApplication>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Reported, RequestError>> {
         Box::pin(async move {
             require_caller(ctx)?;
-            let mut all = self.own_stuck();
+            let (mut all, mut missing) = (self.own_stuck(), Vec::new());
             let (brokers, responses) = self.ask_others(ctx.deadline, AskStuck).await;
-            for (broker, response) in brokers.into_iter().zip(responses) {
+            for (name, response) in brokers.into_iter().zip(responses) {
                 match response {
                     Ok(stuck) => all.extend(stuck),
-                    Err(error) => {
-                        tracing::debug!(broker, %error, "a broker does not report stuck applications");
-                    }
+                    Err(error) => missing.push(MissingBroker { name, reason: error.to_string() }),
                 }
             }
             all.retain(|stuck| may_describe(ctx, Resource::Group(&stuck.name)));
@@ -36,7 +36,7 @@ impl Statistics {
             all.sort_by(|a, b| a.name.cmp(&b.name));
             all.dedup_by(|a, b| a.name == b.name);
             all.sort_by_key(|stuck| std::cmp::Reverse(stuck.stalled_ms));
-            Ok(all)
+            Ok((all, missing))
         })
     }
 

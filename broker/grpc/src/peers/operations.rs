@@ -148,7 +148,7 @@ impl Peers for GrpcPeers {
                 })
             };
             let response = self.call(ctx, address, v1::DescribeHealthRequest {}, send).await?;
-            Ok(response.problems.into_iter().chain(response.warnings).map(health::problem).collect())
+            Ok(health::findings(response))
         })
     }
 

@@ -67,11 +67,7 @@ impl Admin for AdminService {
         request: Request<v1::DescribeHealthRequest>,
     ) -> Reply<v1::DescribeHealthResponse> {
         call_diagnostic(&self.0, request, |broker, ctx, _| async move {
-            let (problems, warnings) = broker.diagnostics().problems_and_warnings(&ctx).await?;
-            Ok(v1::DescribeHealthResponse {
-                problems: problems.into_iter().map(health::to_proto).collect(),
-                warnings: warnings.into_iter().map(health::to_proto).collect(),
-            })
+            Ok(health::to_proto(&broker.diagnostics().health(&ctx).await?))
         })
         .await
     }

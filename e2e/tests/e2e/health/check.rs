@@ -2,12 +2,13 @@
 
 use std::{
     fmt::Debug,
+    net::SocketAddr,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use tidemill_e2e::{Cluster, Finished, security::SecureCluster, tidemill};
+use tidemill_e2e::{Cluster, Finished, full, security::SecureCluster, tidemill};
 
 /// The documented time within which most problems appear.
 pub(crate) const USUAL: Duration = Duration::from_secs(20);
@@ -22,6 +23,11 @@ pub(crate) trait Cli {
     fn run(&self, args: &[&str], input: &str) -> Result<Finished>;
 
     fn logs(&self) -> String;
+
+    /// The HTTP addresses of the running brokers, if their consoles need no login.
+    fn broker_pages(&self) -> Vec<SocketAddr> {
+        Vec::new()
+    }
 
     fn attempt(&self, line: &str, input: &str) -> Result<Finished> {
         self.run(&line.split(' ').collect::<Vec<_>>(), input)
@@ -40,13 +46,13 @@ pub(crate) trait Cli {
         self.attempt(&format!("produce {topic}"), lines)?.ok().map(drop)
     }
 
-    /// The lines that `cluster health` prints below its verdict, except the warnings about holds, limits and this machine's disk.
+    /// The lines that `cluster health` prints below its verdict, except the warnings about holds, limits and this machine's disk and load.
     fn problems(&self) -> Result<Vec<String>> {
         let done = self.attempt("cluster health", "")?;
         let mut lines = done.stdout.lines().map(str::trim);
         let verdict = (done.code, lines.next());
-        let ignored =
-            ["RestoreHold", "NearLimit", "DiskFilling"].map(|reason| format!("warning: {reason}: "));
+        let ignored = ["RestoreHold", "NearLimit", "DiskFilling", "HealthUnknown", "SlowBookie"]
+            .map(|reason| format!("warning: {reason}: "));
         let problems: Vec<String> = lines
             .filter(|line| !ignored.iter().any(|start| line.starts_with(start)))
             .map(str::to_owned)
@@ -57,7 +63,8 @@ pub(crate) trait Cli {
         Ok(problems)
     }
 
-    /// Waits until each reason has been reported with a message that contains its text.
+    /// Waits until each reason has been reported with a message that contains its text. The long form then waits until the
+    /// console and the metric agree with the command.
     fn names(&self, documented: Duration, expected: &[(&str, &str)]) -> Result<()> {
         let (start, mut missing) = (Instant::now(), expected.to_vec());
         loop {
@@ -72,6 +79,10 @@ pub(crate) trait Cli {
                 }
             }
             if missing.is_empty() {
+                let brokers = self.broker_pages();
+                if full() && !brokers.is_empty() {
+                    super::agreement::tools_agree(self, &brokers)?;
+                }
                 return Ok(());
             }
             let in_time = start.elapsed() < documented + MARGIN;

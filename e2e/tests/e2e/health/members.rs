@@ -144,6 +144,11 @@ impl Cli for Members {
         run(self.program()?.args(flag).args(args), input.as_bytes(), LIMIT)
     }
 
+    fn broker_pages(&self) -> Vec<SocketAddr> {
+        let brokers = self.running.keys().filter(|name| name.starts_with("broker-"));
+        brokers.map(|name| self.addresses[name].1).collect()
+    }
+
     fn logs(&self) -> String {
         let tail = |name: &String| {
             let log = fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default();

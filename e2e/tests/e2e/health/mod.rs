@@ -3,6 +3,7 @@
 //! The problems that need MinIO are in `offload::minio`, and those of an unfinished upgrade in `upgrade::unfinished`.
 
 mod after_rebuild;
+mod agreement;
 mod backup_folder;
 mod bookies;
 mod bucket;

@@ -736,7 +736,7 @@ spec:
             severity: warning
           annotations:
             summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
-            runbook_url: docs/ops/alerts.md#tidemilloperatorhasnoleader
+            runbook_url: docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
@@ -744,14 +744,14 @@ spec:
             severity: warning
           annotations:
             summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
-            runbook_url: docs/ops/alerts.md#tidemilloperatorfails
+            runbook_url: docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
             summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
-            runbook_url: docs/ops/alerts.md#tidemilloperatorlacksrights
+            runbook_url: docs/ops/kubernetes/conditions.md#the-operator-does-not-work
         - alert: TidemillBackupOverdue
           expr: max by (cluster_namespace, cluster_name) (tidemill_operator_backup_overdue) > 0
           for: 5m
@@ -759,7 +759,7 @@ spec:
             severity: warning
           annotations:
             summary: A scheduled backup of a Cluster's metadata has not succeeded. Its condition BackedUp has the cause.
-            runbook_url: docs/ops/alerts.md#tidemillbackupoverdue
+            runbook_url: docs/ops/restore.md#scheduled-backups-on-kubernetes
         - alert: TidemillTopicWillBePurged
           expr: >-
             max by (cluster_namespace, cluster_name, topic)
@@ -768,7 +768,7 @@ spec:
             severity: warning
           annotations:
             summary: The records of a deleted Topic will be purged. If Git still declares it, fix the sync now.
-            runbook_url: docs/ops/alerts.md#tidemilltopicwillbepurged
+            runbook_url: docs/ops/kubernetes/conditions.md#a-deleted-topic-will-be-purged
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
@@ -776,12 +776,12 @@ spec:
             severity: warning
           annotations:
             summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
-            runbook_url: docs/ops/alerts.md#tidemilldefinitionsareold
+            runbook_url: docs/ops/kubernetes/conditions.md#the-operator-does-not-work
     - name: tidemill-cluster
       rules:
       - alert: TidemillMemberDown
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillmemberdown
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
           summary: Prometheus cannot scrape {{ $labels.instance }}.
         expr: up{tidemill_dev_cluster!=""} == 0
         for: 5m
@@ -789,7 +789,7 @@ spec:
           severity: warning
       - alert: TidemillPartitionsUnavailable
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillpartitionsunavailable
+          runbook_url: docs/ops/slow-writes.md
           summary: Some partitions have no owner, so they cannot be written or read.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions) > sum
           by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned or 0
@@ -799,16 +799,34 @@ spec:
           severity: critical
       - alert: TidemillWritesFail
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillwritesfail
+          runbook_url: docs/ops/slow-writes.md
           summary: More than 5 % of the write requests fail.
         expr: sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_failed_total[5m]))
           > 0.05 * sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_calls_total[5m]))
         for: 10m
         labels:
           severity: warning
+      - alert: TidemillWritesAreSlow
+        annotations:
+          runbook_url: docs/ops/slow-writes.md
+          summary: More than 10 % of the writes take longer than a second.
+        expr: histogram_quantile(0.9, sum by (namespace, tidemill_dev_cluster, le) (rate(tidemill_broker_produce_latency_seconds_bucket[5m])))
+          > 1
+        for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillBookieIsSlow
+        annotations:
+          runbook_url: docs/ops/slow-writes.md#a-bookie-is-slow
+          summary: A bookie is much slower than the others of its pool.
+        expr: max by (namespace, tidemill_dev_cluster) (max_over_time(tidemill_broker_health{reason="SlowBookie"}[2m]))
+          > 0
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillUnderReplicated
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
           summary: Some ledgers have fewer replicas than their topic asks for.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_ledgers)
           + sum by (namespace, tidemill_dev_cluster) (tidemill_broker_degraded_ledgers)
@@ -818,7 +836,7 @@ spec:
           severity: warning
       - alert: TidemillDrainTakesTooLong
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldraintakestoolong
+          runbook_url: docs/ops/upgrade.md#if-a-drain-takes-too-long
           summary: Draining a bookie takes more than an hour.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_drain_remaining_seconds)
           > 3600
@@ -827,7 +845,7 @@ spec:
           severity: warning
       - alert: TidemillRepairIsStuck
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillrepairisstuck
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#watch-the-repair
           summary: Missing replicas cannot be rebuilt, because no bookie can take them.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_stuck) >
           0
@@ -836,7 +854,7 @@ spec:
           severity: warning
       - alert: TidemillNodeHoldsQuorum
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillnodeholdsquorum
+          runbook_url: docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum
           summary: One node holds an ack quorum or most of the metadata quorum.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_nodes_holding_ack_quorum
           + tidemill_meta_nodes_holding_metadata_quorum) > 0
@@ -845,7 +863,7 @@ spec:
           severity: warning
       - alert: TidemillZoneHoldsQuorum
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillzoneholdsquorum
+          runbook_url: docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum
           summary: One zone holds an ack quorum or most of the metadata quorum.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_zones_holding_ack_quorum
           + tidemill_meta_zones_holding_metadata_quorum) > 0
@@ -854,7 +872,7 @@ spec:
           severity: warning
       - alert: TidemillClockSkew
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillclockskew
+          runbook_url: docs/ops/clocks-and-certificates.md#a-clock-is-wrong
           summary: A member's clock is more than 5 seconds off.
         expr: abs(tidemill_meta_clock_offset_seconds) > 5
         for: 2m
@@ -862,7 +880,7 @@ spec:
           severity: warning
       - alert: TidemillStoredTimeAhead
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillstoredtimeahead
+          runbook_url: docs/ops/clocks-and-certificates.md#the-stored-time-is-ahead
           summary: Retention is paused, because the clocks were ahead.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_stored_time_ahead_seconds)
           > 60
@@ -871,7 +889,7 @@ spec:
           severity: warning
       - alert: TidemillReplicasDiffer
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#replicas-differ
           summary: Two replicas of a closed ledger have different contents.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent)
           > 0
@@ -879,7 +897,7 @@ spec:
           severity: critical
       - alert: TidemillDiskFilling
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldiskfilling
+          runbook_url: docs/ops/full-disks.md
           summary: The disks of {{ $labels.member }} are more than 85 % full.
         expr: tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
         for: 15m
@@ -887,7 +905,7 @@ spec:
           severity: warning
       - alert: TidemillDiskFullSoon
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldiskfullsoon
+          runbook_url: docs/ops/full-disks.md
           summary: The disks of {{ $labels.member }} will be full in about {{ $value |
             humanizeDuration }}.
         expr: (tidemill_bookie_writable_bytes > 0) / (-deriv(tidemill_bookie_writable_bytes[30m])
@@ -898,7 +916,7 @@ spec:
           severity: warning
       - alert: TidemillDiskFull
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldiskfull
+          runbook_url: docs/ops/full-disks.md
           summary: '{{ $labels.member }} is read-only, usually because a disk is full.'
         expr: tidemill_bookie_read_only == 1
         for: 1m
@@ -906,7 +924,7 @@ spec:
           severity: critical
       - alert: TidemillDiskHasNoHeadroom
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldiskhasnoheadroom
+          runbook_url: docs/ops/full-disks.md#without-headroom
           summary: '{{ $labels.member }} refuses even commits and acknowledgements.'
         expr: tidemill_bookie_has_headroom == 0
         for: 1m
@@ -914,7 +932,7 @@ spec:
           severity: critical
       - alert: TidemillTenantFilling
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilltenantfilling
+          runbook_url: docs/ops/full-disks.md#a-tenant-is-at-its-limit
           summary: Tenant {{ $labels.tenant }} uses more than 85 % of its storage limit.
         expr: max by (namespace, tidemill_dev_cluster, tenant) (tidemill_broker_tenant_usage{resource="stored_bytes"})
           > 0.85 * max by (namespace, tidemill_dev_cluster, tenant) (tidemill_broker_tenant_limit{resource="stored_bytes"})
@@ -923,7 +941,7 @@ spec:
           severity: warning
       - alert: TidemillTenantFull
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilltenantfull
+          runbook_url: docs/ops/full-disks.md#a-tenant-is-at-its-limit
           summary: Tenant {{ $labels.tenant }} is at its storage limit, so its topics
             refuse new records.
         expr: max by (namespace, tidemill_dev_cluster, tenant) (tidemill_broker_tenant_usage{resource="stored_bytes"})
@@ -933,7 +951,7 @@ spec:
           severity: critical
       - alert: TidemillDataDamaged
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldatadamaged
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md#data-is-damaged
           summary: '{{ $labels.member }} holds data that fails its checksum.'
         expr: tidemill_bookie_damaged_entries > 0 or tidemill_bookie_damaged_segments
           > 0
@@ -942,7 +960,7 @@ spec:
           severity: warning
       - alert: TidemillDiskStalled
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldiskstalled
+          runbook_url: docs/ops/slow-writes.md#a-disk-hangs
           summary: A disk of {{ $labels.member }} has stalled.
         expr: tidemill_bookie_disk_stalled > 0 or tidemill_meta_disk_stalled > 0
         for: 1m
@@ -950,7 +968,7 @@ spec:
           severity: critical
       - alert: TidemillQuorumHasNoLeader
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader
+          runbook_url: docs/ops/kubernetes/replace-a-disk.md
           summary: The metadata quorum has no leader. No ledger can be created and no
             partition can move.
         expr: sum by (namespace, tidemill_dev_cluster) (tidemill_meta_leads) < 1
@@ -959,7 +977,7 @@ spec:
           severity: critical
       - alert: TidemillBackgroundTaskFailing
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+          runbook_url: docs/ops/clocks-and-certificates.md#a-background-task-fails
           summary: The background task {{ $labels.task }} keeps failing on a broker.
         expr: max by (namespace, tidemill_dev_cluster, task) (tidemill_broker_background_task_failing_seconds)
           > 60 and on (namespace, tidemill_dev_cluster) tidemill_meta_leads == 1
@@ -968,7 +986,7 @@ spec:
           severity: warning
       - alert: TidemillLogIsBehind
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilllogisbehind
+          runbook_url: docs/ops/clocks-and-certificates.md#a-log-is-behind
           summary: The process at {{ $labels.instance }} cannot write its log or its audit
             file, or has dropped lines.
         expr: max by (namespace, tidemill_dev_cluster, instance) ( tidemill_log_delay_seconds
@@ -979,7 +997,7 @@ spec:
           severity: warning
       - alert: TidemillGroupLagHigh
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh
+          runbook_url: docs/guides/stuck-applications.md
           summary: Group {{ $labels.group }} is more than 100,000 records behind.
         expr: sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag)
           > 100000
@@ -988,7 +1006,7 @@ spec:
           severity: warning
       - alert: TidemillApplicationIsStuck
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillapplicationisstuck
+          runbook_url: docs/guides/stuck-applications.md
           summary: The application that reads {{ $labels.group }}{{ $labels.queue }} makes
             no progress, or keeps failing on a message.
         expr: max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_stalled_seconds)
@@ -1000,7 +1018,7 @@ spec:
           severity: warning
       - alert: TidemillQueueIsStale
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillqueueisstale
+          runbook_url: docs/guides/stuck-applications.md
           summary: Queue {{ $labels.queue }} has a backlog, and its oldest message is
             over an hour old.
         expr: max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_oldest_message_seconds)
@@ -1011,7 +1029,7 @@ spec:
           severity: warning
       - alert: TidemillQueueLostMessages
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillqueuelostmessages
+          runbook_url: docs/guides/stuck-applications.md#consumers-are-too-slow
           summary: Retention or a truncation deleted messages that queue {{ $labels.queue
             }} had not settled.
         expr: max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_dropped_total{reason="deleted"})
@@ -1020,7 +1038,7 @@ spec:
           severity: warning
       - alert: TidemillDeadLetters
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilldeadletters
+          runbook_url: docs/guides/stuck-applications.md#dead-letters-and-routes
           summary: '{{ if $labels.group }}Group {{ $labels.group }} wrote dead letters
             to topic {{ $labels.topic }}.{{ else }}Queue {{ $labels.queue }} moved messages
             to its dead-letter topic.{{ end }}'
@@ -1032,7 +1050,7 @@ spec:
           severity: info
       - alert: TidemillTransactionStaysOpen
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilltransactionstaysopen
+          runbook_url: docs/guides/stuck-applications.md#a-transaction-stays-open
           summary: A transaction has been open for more than five minutes. Consumers cannot
             read past it.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_transaction_oldest_open_seconds)
@@ -1042,7 +1060,7 @@ spec:
           severity: warning
       - alert: TidemillStableOffsetLags
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillstableoffsetlags
+          runbook_url: docs/guides/stuck-applications.md#a-transaction-stays-open
           summary: More than a million records wait behind an open transaction.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_last_stable_offset_lag)
           > 1000000
@@ -1051,7 +1069,7 @@ spec:
           severity: warning
       - alert: TidemillBucketUnavailable
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
+          runbook_url: docs/ops/bucket-fails.md
           summary: Requests to the bucket fail. Offloaded records cannot be read, and
             the bookies fill up.
         expr: min by (namespace, tidemill_dev_cluster) (tidemill_broker_store_up) == 0
@@ -1060,7 +1078,7 @@ spec:
           severity: warning
       - alert: TidemillOffloadIsBehind
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemilloffloadisbehind
+          runbook_url: docs/ops/bucket-fails.md
           summary: Ledgers have waited for upload for more than three hours.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_offload_backlog_age_seconds)
           > 3 * 3600
@@ -1069,7 +1087,7 @@ spec:
           severity: warning
       - alert: TidemillRecoveryPointStalled
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillrecoverypointstalled
+          runbook_url: docs/ops/bucket-fails.md
           summary: The recovery point is not advancing, so a restore would lose more and
             more.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_store_recovery_point_stalled)
@@ -1079,7 +1097,7 @@ spec:
           severity: warning
       - alert: TidemillRestoreHoldRemains
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+          runbook_url: docs/ops/restore.md#confirm-the-settings
           summary: Some topics or queues are still held a day after a restore, so their
             limits delete nothing.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_restore_hold_age_seconds)
@@ -1089,7 +1107,7 @@ spec:
           severity: warning
       - alert: TidemillErasureIsOverdue
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillerasureisoverdue
+          runbook_url: docs/ops/clocks-and-certificates.md#erasure-is-overdue
           summary: Deleted records may not be erased within the erasure time.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_dead_bytes_age_seconds
           > tidemill_broker_erasure_time_seconds / 2 or tidemill_bookie_dead_bytes_age_seconds
@@ -1099,7 +1117,7 @@ spec:
           severity: warning
       - alert: TidemillMirrorIsBehind
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
           summary: Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind
             its source.
         expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)
@@ -1109,7 +1127,7 @@ spec:
           severity: warning
       - alert: TidemillRoutesStopped
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillroutesstopped
+          runbook_url: docs/guides/stuck-applications.md#dead-letters-and-routes
           summary: A revocation has stopped some bindings, alternates or dead-letter routes.
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_routes_stopped)
           > 0
@@ -1118,7 +1136,7 @@ spec:
           severity: warning
       - alert: TidemillMirrorSourceUnreachable
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillmirrorsourceunreachable
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
           summary: Mirror {{ $labels.mirror }} cannot reach its source.
         expr: min by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_source_reachable)
           == 0 unless (sum by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state!="Promoted"})
@@ -1129,7 +1147,7 @@ spec:
           severity: warning
       - alert: TidemillMirrorTopicStopped
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillmirrortopicstopped
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
           summary: Some topics of mirror {{ $labels.mirror }} no longer follow the source.
         expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Stopped"})
           > 0
@@ -1138,7 +1156,7 @@ spec:
           severity: warning
       - alert: TidemillMirrorLostRecords
         annotations:
-          runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords
+          runbook_url: docs/guides/stuck-applications.md#a-mirror-is-behind-or-has-stopped
           summary: Mirror {{ $labels.mirror }} could not copy some records.
         expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lost_offsets)
           > min by (namespace, tidemill_dev_cluster, mirror) (min_over_time(tidemill_broker_mirror_lost_offsets[15m]))
