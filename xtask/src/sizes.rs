@@ -12,6 +12,8 @@ const SOFT: usize = 400;
 const HARD: usize = 800;
 /// The same for a `main.rs`, which only puts things together.
 const HARD_MAIN: usize = 60;
+/// These files cannot be split, because generated code imports their messages by the file's name.
+const PUBLIC_API: &str = "proto/tidemill/v1/";
 /// The median that the project aims at.
 const MEDIAN: usize = 150;
 
@@ -22,7 +24,7 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
     let mut clean = true;
     for (lines, path) in &files {
         let hard = if path.ends_with("main.rs") { HARD_MAIN } else { HARD };
-        if *lines > hard {
+        if *lines > hard && !path.starts_with(PUBLIC_API) {
             println!("sizes: {path}: {lines} lines, more than {hard}");
             clean = false;
         } else if *lines > SOFT {

@@ -22,3 +22,4 @@ pub mod table;
 pub mod tls;
 mod token_command;
 pub mod values;
+mod wrong_port;
