@@ -555,13 +555,16 @@ func (*DescribeHealthRequest) Descriptor() ([]byte, []int) {
 
 type DescribeHealthResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 10 for each reason. Empty if nothing keeps failing. Lost redundancy is not a problem here: ClusterStatus shows it.
+	// Why requests keep failing or the bucket falls behind. The cluster is healthy if this and `redundancy` are empty.
 	Problems []*HealthProblem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
-	// Risks that make no request fail, at most 10 for each reason: "NodeHoldsAckQuorum", "ZoneHoldsAckQuorum",
-	// "NodeHoldsMetadataQuorum" and "ZoneHoldsMetadataQuorum". Later versions may add reasons.
-	Warnings      []*HealthProblem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Risks that leave the cluster healthy, such as "DiskFilling". Each of the lists has at most 10 entries for each reason.
+	Warnings []*HealthProblem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Why replicas are missing, or may be. Do not stop a member until this is empty.
+	Redundancy []*HealthProblem `protobuf:"bytes,3,rep,name=redundancy,proto3" json:"redundancy,omitempty"`
+	// False before 0.6.0, when `redundancy` was always empty and only ClusterStatus showed it.
+	ChecksRedundancy bool `protobuf:"varint,4,opt,name=checks_redundancy,json=checksRedundancy,proto3" json:"checks_redundancy,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DescribeHealthResponse) Reset() {
@@ -608,7 +611,21 @@ func (x *DescribeHealthResponse) GetWarnings() []*HealthProblem {
 	return nil
 }
 
-// A reason why requests keep failing, or why the bucket falls behind.
+func (x *DescribeHealthResponse) GetRedundancy() []*HealthProblem {
+	if x != nil {
+		return x.Redundancy
+	}
+	return nil
+}
+
+func (x *DescribeHealthResponse) GetChecksRedundancy() bool {
+	if x != nil {
+		return x.ChecksRedundancy
+	}
+	return false
+}
+
+// One problem or warning.
 type HealthProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A machine-readable reason, such as "ReadsFailing". Later versions may add reasons.
@@ -616,7 +633,9 @@ type HealthProblem struct {
 	// What fails and why. Topics that the caller may not describe are not named.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// Whether it concerns offloading.
-	Offload       bool `protobuf:"varint,3,opt,name=offload,proto3" json:"offload,omitempty"`
+	Offload bool `protobuf:"varint,3,opt,name=offload,proto3" json:"offload,omitempty"`
+	// The page of the manual that says what to do, such as "docs/ops/full-disks.md". Since 0.6.0.
+	Runbook       string `protobuf:"bytes,4,opt,name=runbook,proto3" json:"runbook,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +689,13 @@ func (x *HealthProblem) GetOffload() bool {
 		return x.Offload
 	}
 	return false
+}
+
+func (x *HealthProblem) GetRunbook() string {
+	if x != nil {
+		return x.Runbook
+	}
+	return ""
 }
 
 type ForgetBucketRequest struct {
@@ -2074,7 +2100,8 @@ func (x *RetireBookieRequest) GetBookie() string {
 
 type RetireBookieResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the bookie is retired, now or earlier. False if refused for the reasons in `bookie`. Without a response, assume false.
+	// True if the bookie is retired, now or earlier. False if refused for the reasons in `bookie`. Without a response, assume that
+	// it is not retired.
 	Retired bool `protobuf:"varint,1,opt,name=retired,proto3" json:"retired,omitempty"`
 	// The bookie and what still depends on it.
 	Bookie        *BookieNeeds `protobuf:"bytes,2,opt,name=bookie,proto3" json:"bookie,omitempty"`
@@ -4163,7 +4190,8 @@ func (x *ListQueueStatisticsResponse) GetSummary() *ListSummary {
 	return nil
 }
 
-// The counts are about 2 seconds old, and absent until the queue's coordinator has reported them. Rates are 30-second averages.
+// The counts are about 2 seconds old, and absent until the queue's coordinator has reported them. Rates are averages over the last
+// 30 seconds.
 type QueueStatistics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the queue.
@@ -4955,14 +4983,19 @@ const file_tidemill_v1_admin_proto_rawDesc = "" +
 	" \x01(\v2\x19.tidemill.v1.RepairStatusR\x06repair\x124\n" +
 	"\aoffload\x18\v \x01(\v2\x1a.tidemill.v1.OffloadStatusR\aoffload\x120\n" +
 	"\x06drains\x18\f \x03(\v2\x18.tidemill.v1.DrainStatusR\x06drains\"\x17\n" +
-	"\x15DescribeHealthRequest\"\x88\x01\n" +
+	"\x15DescribeHealthRequest\"\xf1\x01\n" +
 	"\x16DescribeHealthResponse\x126\n" +
 	"\bproblems\x18\x01 \x03(\v2\x1a.tidemill.v1.HealthProblemR\bproblems\x126\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x1a.tidemill.v1.HealthProblemR\bwarnings\"[\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x1a.tidemill.v1.HealthProblemR\bwarnings\x12:\n" +
+	"\n" +
+	"redundancy\x18\x03 \x03(\v2\x1a.tidemill.v1.HealthProblemR\n" +
+	"redundancy\x12+\n" +
+	"\x11checks_redundancy\x18\x04 \x01(\bR\x10checksRedundancy\"u\n" +
 	"\rHealthProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x18\n" +
-	"\aoffload\x18\x03 \x01(\bR\aoffload\"\x15\n" +
+	"\aoffload\x18\x03 \x01(\bR\aoffload\x12\x18\n" +
+	"\arunbook\x18\x04 \x01(\tR\arunbook\"\x15\n" +
 	"\x13ForgetBucketRequest\"\x16\n" +
 	"\x14ForgetBucketResponse\"\x96\x02\n" +
 	"\fRepairStatus\x12\x18\n" +
@@ -5446,106 +5479,107 @@ var file_tidemill_v1_admin_proto_depIdxs = []int32{
 	78, // 9: tidemill.v1.ClusterStatusResponse.drains:type_name -> tidemill.v1.DrainStatus
 	10, // 10: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
 	10, // 11: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
-	18, // 12: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
-	21, // 13: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
-	20, // 14: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
-	19, // 15: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
-	79, // 16: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
-	18, // 17: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
-	24, // 18: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
-	33, // 19: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 20: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 21: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 22: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	14, // 23: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
-	34, // 24: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
-	78, // 25: tidemill.v1.BookieNeeds.drain:type_name -> tidemill.v1.DrainStatus
-	18, // 26: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
-	37, // 27: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
-	40, // 28: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
-	51, // 29: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
-	52, // 30: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
-	55, // 31: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
-	53, // 32: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	58, // 33: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
-	54, // 34: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 35: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 36: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	61, // 37: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
-	54, // 38: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	53, // 39: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	64, // 40: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
-	54, // 41: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 42: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 43: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
-	53, // 44: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
-	69, // 45: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
-	54, // 46: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
-	72, // 47: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
-	55, // 48: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
-	0,  // 49: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
-	2,  // 50: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
-	4,  // 51: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
-	6,  // 52: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
-	8,  // 53: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
-	56, // 54: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
-	59, // 55: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
-	62, // 56: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
-	66, // 57: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
-	67, // 58: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
-	70, // 59: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
-	73, // 60: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
-	11, // 61: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
-	80, // 62: tidemill.v1.Admin.LowerTime:input_type -> tidemill.v1.LowerTimeRequest
-	16, // 63: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
-	22, // 64: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
-	38, // 65: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
-	25, // 66: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
-	27, // 67: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
-	29, // 68: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
-	31, // 69: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
-	35, // 70: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
-	41, // 71: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
-	43, // 72: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
-	43, // 73: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
-	45, // 74: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
-	49, // 75: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
-	47, // 76: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
-	48, // 77: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
-	1,  // 78: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
-	3,  // 79: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
-	5,  // 80: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
-	7,  // 81: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
-	9,  // 82: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
-	57, // 83: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
-	60, // 84: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
-	63, // 85: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
-	68, // 86: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
-	68, // 87: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
-	71, // 88: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
-	73, // 89: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
-	12, // 90: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
-	81, // 91: tidemill.v1.Admin.LowerTime:output_type -> tidemill.v1.LowerTimeResponse
-	17, // 92: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
-	23, // 93: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
-	39, // 94: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
-	26, // 95: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
-	28, // 96: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
-	30, // 97: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
-	32, // 98: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
-	36, // 99: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
-	42, // 100: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
-	44, // 101: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
-	44, // 102: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
-	46, // 103: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
-	50, // 104: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
-	47, // 105: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
-	48, // 106: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
-	78, // [78:107] is the sub-list for method output_type
-	49, // [49:78] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	10, // 12: tidemill.v1.DescribeHealthResponse.redundancy:type_name -> tidemill.v1.HealthProblem
+	18, // 13: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
+	21, // 14: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
+	20, // 15: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
+	19, // 16: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
+	79, // 17: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
+	18, // 18: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
+	24, // 19: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
+	33, // 20: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 21: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 22: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 23: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	14, // 24: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
+	34, // 25: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
+	78, // 26: tidemill.v1.BookieNeeds.drain:type_name -> tidemill.v1.DrainStatus
+	18, // 27: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
+	37, // 28: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
+	40, // 29: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
+	51, // 30: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
+	52, // 31: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
+	55, // 32: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
+	53, // 33: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	58, // 34: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
+	54, // 35: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 36: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 37: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	61, // 38: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
+	54, // 39: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	53, // 40: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	64, // 41: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
+	54, // 42: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 43: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 44: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
+	53, // 45: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
+	69, // 46: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
+	54, // 47: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
+	72, // 48: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
+	55, // 49: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
+	0,  // 50: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
+	2,  // 51: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
+	4,  // 52: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
+	6,  // 53: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
+	8,  // 54: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
+	56, // 55: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
+	59, // 56: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
+	62, // 57: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
+	66, // 58: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
+	67, // 59: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
+	70, // 60: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
+	73, // 61: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
+	11, // 62: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
+	80, // 63: tidemill.v1.Admin.LowerTime:input_type -> tidemill.v1.LowerTimeRequest
+	16, // 64: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
+	22, // 65: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
+	38, // 66: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
+	25, // 67: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
+	27, // 68: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
+	29, // 69: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
+	31, // 70: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
+	35, // 71: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
+	41, // 72: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
+	43, // 73: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
+	43, // 74: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
+	45, // 75: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
+	49, // 76: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
+	47, // 77: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
+	48, // 78: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
+	1,  // 79: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
+	3,  // 80: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
+	5,  // 81: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
+	7,  // 82: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
+	9,  // 83: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
+	57, // 84: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
+	60, // 85: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
+	63, // 86: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
+	68, // 87: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
+	68, // 88: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
+	71, // 89: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
+	73, // 90: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
+	12, // 91: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
+	81, // 92: tidemill.v1.Admin.LowerTime:output_type -> tidemill.v1.LowerTimeResponse
+	17, // 93: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
+	23, // 94: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
+	39, // 95: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
+	26, // 96: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
+	28, // 97: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
+	30, // 98: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
+	32, // 99: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
+	36, // 100: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
+	42, // 101: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
+	44, // 102: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
+	44, // 103: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
+	46, // 104: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
+	50, // 105: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
+	47, // 106: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
+	48, // 107: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
+	79, // [79:108] is the sub-list for method output_type
+	50, // [50:79] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_admin_proto_init() }

@@ -64,7 +64,7 @@ type AdminClient interface {
 	DeleteTopic(ctx context.Context, in *DeleteTopicRequest, opts ...grpc.CallOption) (*DeleteTopicResponse, error)
 	// Returns the members, the state of the metadata quorum and cluster-wide counts.
 	ClusterStatus(ctx context.Context, in *ClusterStatusRequest, opts ...grpc.CallOption) (*ClusterStatusResponse, error)
-	// Returns the reasons why requests keep failing or the bucket falls behind. The broker asks all other brokers.
+	// Returns the cluster's problems and warnings. The broker asks all other members.
 	DescribeHealth(ctx context.Context, in *DescribeHealthRequest, opts ...grpc.CallOption) (*DescribeHealthResponse, error)
 	// Lists the topics that the caller may describe, with their sizes, write rates and largest lags.
 	ListTopicStatistics(ctx context.Context, in *ListTopicStatisticsRequest, opts ...grpc.CallOption) (*ListTopicStatisticsResponse, error)
@@ -88,7 +88,8 @@ type AdminClient interface {
 	ListLedgers(ctx context.Context, in *ListLedgersRequest, opts ...grpc.CallOption) (*ListLedgersResponse, error)
 	// Returns a partition's ledger chain, owner and state.
 	DescribePartition(ctx context.Context, in *DescribePartitionRequest, opts ...grpc.CallOption) (*DescribePartitionResponse, error)
-	// Permanently deletes a partition's records before an offset, which becomes its log start. Any broker serves it. Idempotent.
+	// Permanently deletes a partition's records before an offset, which becomes its log start. The broker forwards the request to
+	// the owner. Idempotent.
 	DeleteRecords(ctx context.Context, in *DeleteRecordsRequest, opts ...grpc.CallOption) (*DeleteRecordsResponse, error)
 	// Starts or cancels moving all data off a bookie. Returns immediately; DescribeBookie shows the progress. Idempotent.
 	DrainBookie(ctx context.Context, in *DrainBookieRequest, opts ...grpc.CallOption) (*DrainBookieResponse, error)
@@ -104,7 +105,8 @@ type AdminClient interface {
 	DescribeOffload(ctx context.Context, in *DescribeOffloadRequest, opts ...grpc.CallOption) (*DescribeOffloadResponse, error)
 	// Returns the offsets and bytes of a partition on the bookies and in the bucket. The broker forwards the request to the owner.
 	DescribeTiers(ctx context.Context, in *TiersRequest, opts ...grpc.CallOption) (*PartitionTiers, error)
-	// Seals a partition's open ledger, starts to upload all acknowledged data, and returns. DescribeTiers shows progress. Idempotent.
+	// Seals a partition's open ledger and starts to upload everything acknowledged so far. Returns immediately; DescribeTiers shows
+	// the progress. Idempotent.
 	OffloadPartition(ctx context.Context, in *TiersRequest, opts ...grpc.CallOption) (*PartitionTiers, error)
 	// Writes a catalog and a recovery point to the bucket now, so that a restore includes everything that was written and committed
 	// before the request. It uploads the new records of all offloaded topics, and fails with NOT_READY if that takes too long.
@@ -429,7 +431,7 @@ type AdminServer interface {
 	DeleteTopic(context.Context, *DeleteTopicRequest) (*DeleteTopicResponse, error)
 	// Returns the members, the state of the metadata quorum and cluster-wide counts.
 	ClusterStatus(context.Context, *ClusterStatusRequest) (*ClusterStatusResponse, error)
-	// Returns the reasons why requests keep failing or the bucket falls behind. The broker asks all other brokers.
+	// Returns the cluster's problems and warnings. The broker asks all other members.
 	DescribeHealth(context.Context, *DescribeHealthRequest) (*DescribeHealthResponse, error)
 	// Lists the topics that the caller may describe, with their sizes, write rates and largest lags.
 	ListTopicStatistics(context.Context, *ListTopicStatisticsRequest) (*ListTopicStatisticsResponse, error)
@@ -453,7 +455,8 @@ type AdminServer interface {
 	ListLedgers(context.Context, *ListLedgersRequest) (*ListLedgersResponse, error)
 	// Returns a partition's ledger chain, owner and state.
 	DescribePartition(context.Context, *DescribePartitionRequest) (*DescribePartitionResponse, error)
-	// Permanently deletes a partition's records before an offset, which becomes its log start. Any broker serves it. Idempotent.
+	// Permanently deletes a partition's records before an offset, which becomes its log start. The broker forwards the request to
+	// the owner. Idempotent.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
 	// Starts or cancels moving all data off a bookie. Returns immediately; DescribeBookie shows the progress. Idempotent.
 	DrainBookie(context.Context, *DrainBookieRequest) (*DrainBookieResponse, error)
@@ -469,7 +472,8 @@ type AdminServer interface {
 	DescribeOffload(context.Context, *DescribeOffloadRequest) (*DescribeOffloadResponse, error)
 	// Returns the offsets and bytes of a partition on the bookies and in the bucket. The broker forwards the request to the owner.
 	DescribeTiers(context.Context, *TiersRequest) (*PartitionTiers, error)
-	// Seals a partition's open ledger, starts to upload all acknowledged data, and returns. DescribeTiers shows progress. Idempotent.
+	// Seals a partition's open ledger and starts to upload everything acknowledged so far. Returns immediately; DescribeTiers shows
+	// the progress. Idempotent.
 	OffloadPartition(context.Context, *TiersRequest) (*PartitionTiers, error)
 	// Writes a catalog and a recovery point to the bucket now, so that a restore includes everything that was written and committed
 	// before the request. It uploads the new records of all offloaded topics, and fails with NOT_READY if that takes too long.

@@ -1061,9 +1061,11 @@ type HandlerReport struct {
 	Failures *HandlerFailures `protobuf:"bytes,1,opt,name=failures,proto3" json:"failures,omitempty"`
 	// Up to 1 000 partitions that are failing or paused, those that have been failing for longest first. The coordinator keeps the
 	// error texts of the first 32, and ignores partitions that the member does not hold.
-	Partitions    []*PartitionReport `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Partitions []*PartitionReport `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Where the member writes its dead letters, if it does. Brokers before 0.6.0 ignore this field.
+	DeadLetterTopic string `protobuf:"bytes,3,opt,name=dead_letter_topic,json=deadLetterTopic,proto3" json:"dead_letter_topic,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HandlerReport) Reset() {
@@ -1108,6 +1110,13 @@ func (x *HandlerReport) GetPartitions() []*PartitionReport {
 		return x.Partitions
 	}
 	return nil
+}
+
+func (x *HandlerReport) GetDeadLetterTopic() string {
+	if x != nil {
+		return x.DeadLetterTopic
+	}
+	return ""
 }
 
 // A partition that a member does not advance.
@@ -2195,7 +2204,8 @@ type DescribeGroupResponse struct {
 	Offsets []*GroupOffset `protobuf:"bytes,3,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// Absent if the group was never declared.
 	Declaration *GroupDeclaration `protobuf:"bytes,4,opt,name=declaration,proto3" json:"declaration,omitempty"`
-	// The dead letters that the group has written since its coordinator last moved or started. Empty from brokers before 0.6.0.
+	// The dead letters that the group has written since its coordinator last moved or started, and the topics that its members
+	// report. Empty from brokers before 0.6.0.
 	DeadLetters   []*GroupDeadLetters `protobuf:"bytes,5,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4049,12 +4059,13 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x05owned\x18\x05 \x01(\v2\x1c.tidemill.v1.OwnedPartitionsR\x05owned\x12=\n" +
 	"\fsubscription\x18\x06 \x01(\v2\x19.tidemill.v1.SubscriptionR\fsubscription\x122\n" +
 	"\x06report\x18\a \x01(\v2\x1a.tidemill.v1.HandlerReportR\x06report\x12\x12\n" +
-	"\x04zone\x18\b \x01(\tR\x04zone\"\x87\x01\n" +
+	"\x04zone\x18\b \x01(\tR\x04zone\"\xb3\x01\n" +
 	"\rHandlerReport\x128\n" +
 	"\bfailures\x18\x01 \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12<\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1c.tidemill.v1.PartitionReportR\n" +
-	"partitions\"\x9c\x01\n" +
+	"partitions\x12*\n" +
+	"\x11dead_letter_topic\x18\x03 \x01(\tR\x0fdeadLetterTopic\"\x9c\x01\n" +
 	"\x0fPartitionReport\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\x04R\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x128\n" +
