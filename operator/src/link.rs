@@ -28,6 +28,8 @@ const ATTEMPT: Duration = Duration::from_secs(3);
 const HEALTH_MAX_AGE: Duration = Duration::from_secs(8);
 /// For this long, brokers that do not respond leave the Cluster's health as it was.
 const HEALTH_PATIENCE: Duration = Duration::from_secs(30);
+/// The reasons which mean that a member did not respond to the check.
+const UNKNOWN_REASONS: [&str; 2] = ["RedundancyUnknown", "HealthUnknown"];
 
 /// The last request for the Cluster's health.
 #[derive(Clone, Debug)]
@@ -266,11 +268,30 @@ impl Link {
             return last.view.clone();
         }
         let asking = async { Some(self.client().await.ok()?.admin().health().await) };
-        let (mut failing_since, mut warnings) = (None, None);
+        let (mut failing_since, mut warnings) = (None::<Instant>, None);
         let view = match tokio::time::timeout(ATTEMPT, asking).await {
-            Ok(Some(Ok(health))) => {
+            Ok(Some(Ok(mut health))) => {
+                let is_unknown = |p: &v1::HealthProblem| UNKNOWN_REASONS.contains(&p.reason.as_str());
+                let lacks_verdict = health.problems.is_empty()
+                    && !health.redundancy.is_empty()
+                    && health.redundancy.iter().all(is_unknown);
+                if health.redundancy.iter().chain(&health.warnings).any(is_unknown) {
+                    failing_since =
+                        Some(last.and_then(|last| last.failing_since).unwrap_or_else(Instant::now));
+                }
+                // A member that misses one check must not change the status (rule 3).
+                let is_brief = failing_since.is_some_and(|since| since.elapsed() < HEALTH_PATIENCE);
+                if is_brief {
+                    health.redundancy.retain(|p| !is_unknown(p));
+                    health.warnings.retain(|p| !is_unknown(p));
+                }
                 warnings = Some(sorted(health.warnings));
-                Some(HealthView::Reported(sorted(health.problems)))
+                Some(if is_brief && lacks_verdict {
+                    HealthView::Pending
+                } else {
+                    // A failure of requests comes first, because it is more urgent.
+                    HealthView::Reported([sorted(health.problems), sorted(health.redundancy)].concat())
+                })
             }
             Ok(Some(Err(e))) if e.code == Some(ErrorCode::Unsupported) => None,
             result => {

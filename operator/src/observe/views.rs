@@ -62,7 +62,7 @@ pub struct Observed {
     pub offload: Option<OffloadView>,
     /// What the brokers report as failing; `None` if their version does not report it.
     pub health: Option<HealthView>,
-    /// The nodes and zones that hold a quorum, sorted; `None` if no broker responded.
+    /// The brokers' warnings, sorted; `None` if no broker responded.
     pub warnings: Option<Vec<ProblemView>>,
     /// The certificates; `None` without TLS, or if they could not be written.
     pub certificates: Option<CertificatesView>,
@@ -151,7 +151,7 @@ pub enum PublicCertificate {
 /// The result of asking the brokers what keeps failing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HealthView {
-    /// Their problems, in order of reason and message. Empty if the cluster is healthy.
+    /// Their problems in order of reason and message, with lost redundancy last. Empty if the cluster is healthy.
     Reported(Vec<ProblemView>),
     /// The request failed, but not for long enough to mean anything.
     Pending,

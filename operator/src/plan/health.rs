@@ -1,12 +1,17 @@
 //! Reports what keeps failing in the cluster. The condition affects neither Ready nor any step of the plan: replacing pods cures
 //! few of these failures, and may be the remedy for others.
 
+use std::collections::BTreeSet;
+
 use tidemill_crd::{ConditionChange, find};
 
 use super::Input;
 use crate::observe::{HealthView, ProblemView};
 
 const CONDITION: &str = "Healthy";
+const WARNING: &str = "Warning";
+/// Separates the first problem from the reasons of the others.
+const OTHERS: &str = "; other problems: ";
 
 /// The problems that the brokers have reported.
 pub(super) fn problems<'a>(input: &Input<'a>) -> &'a [ProblemView] {
@@ -32,10 +37,32 @@ pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
             ConditionChange::new(CONDITION, false, "NoBroker", "no broker is responding")
         }
         (Some(HealthView::Reported(problems)), _) => match problems.first() {
-            Some(problem) => of_problem(input, CONDITION, problem),
+            Some(first) => {
+                let mut change = of_problem(input, CONDITION, first);
+                let others = reasons(problems.iter().filter(|problem| problem.reason != first.reason));
+                if !others.is_empty() {
+                    change.message = format!("{}{OTHERS}{others}", change.message);
+                }
+                change
+            }
             None => ConditionChange::new(CONDITION, true, "NoFailures", "nothing keeps failing"),
         },
     }
+}
+
+fn reasons<'a>(findings: impl Iterator<Item = &'a ProblemView>) -> String {
+    let reasons: BTreeSet<&str> = findings.map(|finding| finding.reason.as_str()).collect();
+    Vec::from_iter(reasons).join(", ")
+}
+
+/// Names only the reasons, because the figures in a warning change all the time (rule 3).
+pub(super) fn warnings(input: &Input<'_>) -> Option<ConditionChange> {
+    let warnings = input.observed.warnings.as_ref()?;
+    let message = format!("{}: `tidemill cluster health` has the details", reasons(warnings.iter()));
+    Some(match warnings.first() {
+        Some(first) => ConditionChange::new(WARNING, true, &first.reason, message),
+        None => ConditionChange::absent(WARNING),
+    })
 }
 
 /// Brokers also warn of their clocks, and of holds, drills and the bucket after a restore.
@@ -61,9 +88,8 @@ pub(super) fn of_problem(
     problem: &ProblemView,
 ) -> ConditionChange {
     let old = input.cluster.status.as_ref().and_then(|status| find(&status.conditions, condition));
-    let same = old.filter(|old| {
-        old.reason == problem.reason && old.message.split(": ").next() == problem.message.split(": ").next()
-    });
-    let message = same.map_or(&problem.message, |old| &old.message);
-    ConditionChange::new(condition, false, &problem.reason, message.clone())
+    let old = old.filter(|old| old.reason == problem.reason).and_then(|old| old.message.split(OTHERS).next());
+    let same = old.filter(|old| old.split(": ").next() == problem.message.split(": ").next());
+    let message = same.unwrap_or(&problem.message);
+    ConditionChange::new(condition, false, &problem.reason, message)
 }

@@ -252,6 +252,7 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
     draft.conditions.push(drill::condition(input));
     draft.conditions.push(health::condition(input));
     draft.conditions.extend(health::spread(input));
+    draft.conditions.extend(health::warnings(input));
     draft.conditions.extend(rebuild::orphans(input));
     offload::report(input, &mut draft);
     if !is_limited {
@@ -412,7 +413,9 @@ fn finish(
             Some(why) => Verdict::new(Outcome::Rejected, "VolumeNotExpandable", why),
             None => Verdict::new(Outcome::Done, "Ready", "the Cluster matches its spec"),
         },
-        (_, Some((reason, message))) => Verdict::new(Outcome::Working, reason, message.clone()),
+        (_, Some((reason, message))) => {
+            Verdict::new(Outcome::Working, reason, unschedulable::explain(input, message))
+        }
     };
     let verdict = draft.restore.or(draft.rebuild).unwrap_or(verdict);
     let cluster_id = status.cluster_id.clone().or(draft.cluster_id);

@@ -117,3 +117,14 @@ pub(super) fn has_exemption(input: &Input<'_>, set: &SetView) -> bool {
     let key = "/spec/template/spec/topologySpreadConstraints/0/labelSelector/matchExpressions/0/key";
     live.and_then(|live| live.pointer(key)).is_some_and(|key| key == LABEL_SPREAD_EXEMPT)
 }
+
+/// Adds the scheduler's reason to what a Cluster waits for. A pod without a node is otherwise only "not responding".
+pub(super) fn explain(input: &Input<'_>, message: &str) -> String {
+    let pods = input.observed.pods.values().filter(|pod| pod.unschedulable_since_s.is_some());
+    let with_reason = pods.filter_map(|pod| Some((pod.name.as_str(), pod.trouble.as_deref()?)));
+    // The pod that the message names comes first.
+    match with_reason.min_by_key(|(name, _)| !message.contains(name)) {
+        Some((name, why)) if !message.contains(why) => format!("{message}; {name}: {why}"),
+        _ => message.to_owned(),
+    }
+}

@@ -38,6 +38,46 @@ fn the_condition_names_the_cause_and_does_not_change_with_every_error() {
 }
 
 #[test]
+fn the_status_names_every_reason_and_ignores_changing_figures() {
+    let mut w = World::settled(1, 3, 1);
+    let view = |reason: &str, message: String| ProblemView { reason: reason.into(), message, offload: false };
+    for figure in 81..83 {
+        let problems = vec![
+            view("ReadsFailing", format!("partition t/0 cannot be read: request {figure}")),
+            view("ReducedRedundancy", format!("{figure} ledgers are under-replicated")),
+        ];
+        w.observed.warnings = Some(
+            ["DiskFilling", "DiskFilling", "SlowBookie"]
+                .map(|reason| view(reason, format!("{figure}%")))
+                .to_vec(),
+        );
+        let health = Some(HealthView::Reported(problems));
+        assert_eq!(
+            reconcile(&mut w, health.clone(), "Healthy").2,
+            "partition t/0 cannot be read: request 81; other problems: ReducedRedundancy"
+        );
+        let message = "DiskFilling, SlowBookie: `tidemill cluster health` has the details";
+        assert_eq!(reconcile(&mut w, health, "Warning"), (Some(true), "DiskFilling".into(), message.into()));
+    }
+    w.observed.warnings = Some(Vec::new());
+    assert_eq!(reconcile(&mut w, None, "Warning").0, None);
+}
+
+#[test]
+fn a_cluster_that_waits_for_an_unschedulable_pod_gives_the_schedulers_reason() {
+    const WHY: &str = "Unschedulable: 0/3 nodes are available: 3 Insufficient memory.";
+    let mut w = World::settled(1, 3, 1);
+    w.unschedule("c-meta-0", 5);
+    w.pod("c-meta-0").trouble = Some(WHY.to_owned());
+    w.observed.metas.insert("c-meta-0".to_owned(), Err("not responding".to_owned()));
+    let message = w.plan().verdict.message;
+    assert!(
+        message.contains("not responding") && message.ends_with(&format!("; c-meta-0: {WHY}")),
+        "{message}"
+    );
+}
+
+#[test]
 fn offload_is_not_ready_while_uploads_fail_although_the_bucket_responds() {
     let mut w = World::settled(1, 3, 1);
     w.change(&json!({"offload": {"bucket": "logs", "credentials": {"secretRef": {"name": "keys"}}}}));
