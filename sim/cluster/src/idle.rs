@@ -67,8 +67,8 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
     }
     let requests = Requests::default();
     let metas = METAS.iter().filter_map(|name| hosts.get(*name).cloned()).collect();
-    let broker = hosts.get(BROKER).cloned().ok_or_else(|| anyhow!("there is no broker"))?;
-    let scenario = Box::pin(idle::run(seed, metas, broker, requests.clone(), trace.clone()));
+    let brokers = [BROKER, OPEN_BROKER].iter().filter_map(|name| hosts.get(*name).cloned()).collect();
+    let scenario = Box::pin(idle::run(seed, metas, brokers, requests.clone(), trace.clone()));
     let done = Arc::new(Mutex::new(None));
     let result = done.clone();
     sim.client(CLIENT, async move {

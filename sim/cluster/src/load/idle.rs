@@ -41,7 +41,7 @@ const MAX_REVOCATION_WITHOUT_LEADER: Duration = Duration::from_secs(3);
 pub(crate) async fn run(
     seed: u64,
     metas: Vec<Host>,
-    broker: Host,
+    brokers: Vec<Host>,
     faults: Requests,
     trace: Trace,
 ) -> Result<(usize, u64)> {
@@ -81,7 +81,7 @@ pub(crate) async fn run(
         }
     }
     check_idle(&metas, &mut connection).await.context("after the faults")?;
-    Box::pin(super::idle_queues::check(&client, &broker, &mut connection)).await?;
+    Box::pin(super::idle_queues::check(&client, &brokers, &mut connection)).await?;
     Ok((0, 0))
 }
 

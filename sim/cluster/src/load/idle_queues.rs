@@ -15,14 +15,18 @@ const IDLE: Duration = Duration::from_secs(60);
 /// How long the metrics may take to show a send.
 const NOTICE: Duration = Duration::from_secs(5);
 
-fn metric(broker: &Host, name: &str, label: &str) -> Result<u64> {
-    let metrics = broker.metrics();
-    let line = metrics.lines().find(|line| line.starts_with(name) && line.contains(label));
-    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).with_context(|| format!("{name} is missing"))
+/// Either broker may coordinate the queues, so this is the sum over both.
+fn metric(brokers: &[Host], name: &str, label: &str) -> Result<u64> {
+    let value = |broker: &Host| -> Option<u64> {
+        let metrics = broker.metrics();
+        let line = metrics.lines().find(|line| line.starts_with(name) && line.contains(label))?;
+        line.rsplit(' ').next()?.parse().ok()
+    };
+    brokers.iter().filter_map(value).reduce(|a, b| a + b).with_context(|| format!("{name} is missing"))
 }
 
-/// `broker` is the only one of its cluster. Waiting on `connection` sends its heartbeats.
-pub(super) async fn check(client: &Client, broker: &Host, connection: &mut Connection) -> Result<()> {
+/// Waiting on `connection` sends its heartbeats.
+pub(super) async fn check(client: &Client, brokers: &[Host], connection: &mut Connection) -> Result<()> {
     let queues = client.queues();
     for name in ["empty", "holding", "consumed"] {
         queues.create(v1::CreateQueueRequest { name: name.into(), ..Default::default() }).await?;
@@ -36,7 +40,7 @@ pub(super) async fn check(client: &Client, broker: &Host, connection: &mut Conne
     connection.consume("consumed", 1).await?;
     connection.next(Instant::now() + SETTLE).await?;
 
-    let inspections = || metric(broker, "tidemill_broker_queue_inspections_total", "");
+    let inspections = || metric(brokers, "tidemill_broker_queue_inspections_total", "");
     let before = inspections()?;
     ensure!(before >= 3, "only {before} inspections were counted");
     connection.next(Instant::now() + IDLE).await?;
@@ -45,7 +49,7 @@ pub(super) async fn check(client: &Client, broker: &Host, connection: &mut Conne
 
     send().await?;
     connection.next(Instant::now() + NOTICE).await?;
-    let accepted = metric(broker, "tidemill_broker_queue_accepted_total", "holding")?;
+    let accepted = metric(brokers, "tidemill_broker_queue_accepted_total", "holding")?;
     ensure!(accepted == 2, "an idle queue has read {accepted} of 2 messages");
     Ok(())
 }
