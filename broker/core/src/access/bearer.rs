@@ -11,7 +11,7 @@ use super::{
     accounts::{Accounts, Found, Key},
     authenticate::unauthenticated,
 };
-use crate::{error::RequestError, quoted};
+use crate::error::{RequestError, quoted};
 
 /// The header or gRPC metadata in which a client with a bearer token names its user.
 const USER_HEADER: &str = "tidemill-user";

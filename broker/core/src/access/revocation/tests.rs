@@ -52,7 +52,7 @@ impl Broker {
         let (access, ctx) = (&self.access, RequestContext::system(Deadline::NONE));
         let mut all = Vec::new();
         for given in [
-            Credentials::Bearer(secret, crate::NamedUser::None),
+            Credentials::Bearer(secret, crate::access::NamedUser::None),
             Credentials::Password { user: "app", password: secret },
         ] {
             all.extend(access.authenticate(&ctx, &CLIENT, given).await.ok());
