@@ -112,7 +112,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     // Its progress check. The fixed seeds alone must reach these.
     ("mixed: progress: dead letters for a full topic", "obstacle Full on route"),
     ("mixed: progress: dead letters for a read-only topic", "obstacle ReadOnly on route"),
-    ("mixed: progress: dead letters that are too large", "obstacle TooLarge on route"),
+    ("mixed: progress: dead letters for a small topic", "obstacle SmallAndReadOnly on route"),
     ("mixed: progress: dead letters for a missing topic", "obstacle Missing on route"),
     ("mixed: progress: stuck at a dead-letter topic", "on route Topic holds"),
     ("mixed: progress: stuck at a dead-letter exchange", "on route Exchange holds"),

@@ -65,6 +65,12 @@ impl Topic {
         }
     }
 
+    /// The topic as a destination of dead letters. Its `max.message.bytes` does not apply to them, because their queue has
+    /// accepted them, and either limit can change at any time.
+    pub(crate) fn without_size_limit(self) -> Self {
+        Self { max_batch: crate::limits::MAX_PRODUCE_BYTES, ..self }
+    }
+
     /// Checks that this is the topic that the client means, so that no offset, epoch or sequence number is applied to another one.
     ///
     /// # Errors

@@ -45,7 +45,7 @@ impl Writes {
         self.metadata.topic(&name)?.with_id(Some(id.topic))
     }
 
-    /// Writes a batch to a partition that this broker owns. Length limits do not apply.
+    /// Writes a batch to a partition that this broker owns. Length limits and the topic's `max.message.bytes` do not apply.
     pub(crate) fn write_move<'a>(
         &'a self,
         ctx: &'a RequestContext,

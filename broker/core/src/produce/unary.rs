@@ -131,6 +131,7 @@ impl Writes {
         };
         let topic = group.map_or_else(resolve, |group| group.topic.lock().get(&request.topic, resolve))?;
         let topic = topic.with_id(request.topic_id)?;
+        let topic = if moved.is_some() { topic.without_size_limit() } else { topic };
         let partition = match request.partition {
             Some(index) => index,
             None => self.choose_partition(&topic, &request.payload)?,

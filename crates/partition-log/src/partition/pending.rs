@@ -26,6 +26,8 @@ pub struct Reservation {
     pub(super) allows_new: bool,
     /// The write may use the headroom of full disks.
     pub(super) is_essential: bool,
+    /// Another topic has accepted its records, so this one's `max.message.bytes` does not apply.
+    pub(super) is_move: bool,
 }
 
 impl Reservation {

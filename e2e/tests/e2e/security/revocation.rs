@@ -150,7 +150,6 @@ fn health_names_each_destination_that_refuses_dead_letters_until_it_is_fixed() -
             "a destination's topic is at its size limit",
             "topic alter full --config retention.bytes=-1",
         ),
-        ("small", "one is too large", "queue alter to-small --dead-letter frozen"),
         ("compacted", "one has no key", "queue purge to-compacted --yes"),
     ];
     for (topic, ..) in cases {
@@ -161,7 +160,6 @@ fn health_names_each_destination_that_refuses_dead_letters_until_it_is_fixed() -
     admin.run("topic alter frozen --config read.only=true")?;
     admin.run("topic alter full --config retention.bytes=10000 --config retention.overflow=reject")?;
     wait_until("a full topic", || Ok(admin.write("produce full", &body).is_err()))?;
-    admin.run("topic alter small --config max.message.bytes=65536")?;
     admin.run("topic alter compacted --config cleanup.policy=compact")?;
     for (topic, ..) in cases {
         admin.run(&format!("queue send to-{topic} {body}"))?;

@@ -89,15 +89,20 @@ impl PartitionMover<'_> {
         holds_up_others: bool,
     ) -> BoxFuture<'_, Written> {
         Box::pin(async move {
-            let records = copies.iter().map(|copy| copy.record.clone()).collect();
-            let mut results = self.mover.sends.store_copies(&step_context(), &sink, records, false).await;
+            let fits = |copy: &&OtherCopy| HEADER_BYTES + encoded_size(&copy.record) <= sink.topic.max_batch;
+            let records: Vec<Record> =
+                copies.iter().take_while(fits).map(|copy| copy.record.clone()).collect();
+            let mut results = Vec::new();
+            if !records.is_empty() {
+                results = self.mover.sends.store_copies(&step_context(), &sink, records, false).await;
+            }
             let is_disk_full = |result: &Result<(), RequestError>| {
                 result.as_ref().is_err_and(|error| error.code() == ErrorCode::DiskFull)
             };
             if let Some(first) = results.iter().position(is_disk_full) {
                 results.truncate(first);
-                results.extend(self.write_in_headroom(partition, &sink, &copies[first..]).await);
             }
+            results.extend(self.write_as_moves(partition, &sink, &copies[results.len()..]).await);
             let (mut written, mut dropped) = (Written::default(), Vec::new());
             let may_drop =
                 results.iter().any(Result::is_err) && !self.mover.catalog.keeps_dead_letters(self.queue);
@@ -125,8 +130,9 @@ impl PartitionMover<'_> {
         })
     }
 
-    /// Writes copies as a move does, so that they may use the headroom of full disks. Returns a result for each.
-    async fn write_in_headroom(
+    /// Writes copies as a move does, so that they may use the headroom of full disks and exceed the topic's size limit. Returns a
+    /// result for each.
+    async fn write_as_moves(
         &self,
         partition: PartitionId,
         sink: &Sink,

@@ -209,7 +209,11 @@ impl PartitionMover<'_> {
                     let record = self.body(ctx, message).await?;
                     read_bytes += record.as_ref().map_or(0, size);
                     let routed = record.map(|record| {
-                        let (topic, usual, moved) = self.route(topic, self.moved(&record, message))?;
+                        let accepting = match message.reason {
+                            Reason::Redrive { .. } => topic.clone(),
+                            _ => topic.clone().without_size_limit(),
+                        };
+                        let (usual, moved) = self.route(&accepting, self.moved(&record, message))?;
                         let index = headers::group_partition(&record, message.reason).unwrap_or(usual.index);
                         Ok((topic, PartitionId { index, ..usual }, moved))
                     });
@@ -249,15 +253,11 @@ impl PartitionMover<'_> {
         Ok(plan)
     }
 
-    pub(super) fn route(
-        &self,
-        topic: Topic,
-        record: Record,
-    ) -> Result<(Topic, PartitionId, Record), RequestError> {
-        self.mover.metadata.check_writable("move a message to", &topic)?;
+    pub(super) fn route(&self, topic: &Topic, record: Record) -> Result<(PartitionId, Record), RequestError> {
+        self.mover.metadata.check_writable("move a message to", topic)?;
         let (size, name) = (HEADER_BYTES + encoded_size(&record), &topic.name);
         if size > topic.max_batch {
-            let why = format!("a message of {size} bytes exceeds max.message.bytes of topic {name}");
+            let why = format!("a message of {size} bytes exceeds the size limit of topic {name}");
             return Err(RequestError::new(ErrorCode::MessageTooLarge, why));
         }
         if topic.compacted && record.key.is_none() {
@@ -268,7 +268,7 @@ impl PartitionMover<'_> {
             .as_ref()
             .map_or(self.id.index % topic.count, |key| partition_for_key(key, topic.count));
         let target = PartitionId { topic: topic.id, index };
-        Ok((topic, target, record))
+        Ok((target, record))
     }
 
     pub(super) async fn execute(&self, ctx: &RequestContext, plan: Plan) -> Result<(), RequestError> {

@@ -254,7 +254,7 @@ impl PartitionMover<'_> {
             let (record, hidden_keys) = (letter.record.clone(), letter.hidden_keys.as_ref());
             let record =
                 self.mover.sends.complete_copy((&*sink, &target), Writer::DeadLetter, record, hidden_keys)?;
-            let (_, partition, record) = self.route(sink.topic.clone(), record)?;
+            let (partition, record) = self.route(&sink.topic.clone().without_size_limit(), record)?;
             copies.push(Addressed { sink, partition, record });
         }
         Ok((copies, cycles))

@@ -153,7 +153,7 @@ impl Sink {
         if self.queue.is_some() { max_message_bytes(&self.topic) } else { self.topic.max_batch }
     }
 
-    /// A new message leaves room for the headers that it gets as a dead letter.
+    /// A new message leaves room for the headers that it gets as a dead letter. The topic's limit does not apply to a dead letter.
     fn check_fits(&self, record: &Record, is_new: bool) -> Result<(), RequestError> {
         let topic = &self.topic;
         RequestError::check_count("headers", record.headers.len(), 0, limits::MAX_HEADERS)?;
@@ -165,7 +165,7 @@ impl Sink {
                 "a key",
             ));
         }
-        let max = if is_new { self.max_new_bytes() } else { topic.max_batch };
+        let max = if is_new { self.max_new_bytes() } else { limits::MAX_PRODUCE_BYTES };
         let size = HEADER_BYTES + encoded_size(record);
         if size <= max {
             return Ok(());

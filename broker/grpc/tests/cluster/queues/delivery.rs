@@ -183,20 +183,19 @@ async fn messages_move_to_the_dead_letter_queue_and_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn health_names_a_queue_until_its_dead_letters_can_move() {
     let p = Pair::start().await;
-    let small = [("max.message.bytes".to_owned(), "65536".to_owned())].into();
-    p.a.core.admin().create_topic(&ctx(), "small", 1, &small, false).await.unwrap();
+    p.a.core.admin().create_topic(&ctx(), "frozen", 1, &[].into(), false).await.unwrap();
     p.a.create("large", &[LONG]).await;
-    p.a.create("q", &[LONG, (keys::DEAD_LETTER_TOPIC, "small")]).await;
+    p.a.create("q", &[LONG, (keys::DEAD_LETTER_TOPIC, "frozen")]).await;
+    p.a.set_topic("frozen", &[("read.only", "true")]).await;
     p.a.send("q", &[&"x".repeat(100_000)]).await;
     p.a.settle("q", &p.a.next("q").await, Settlement::Reject { error: None }).await.unwrap();
     let stuck = async || {
         let problems = p.b.core.diagnostics().problems(&ctx()).await.unwrap();
         problems.into_iter().find(|problem| problem.reason == "DeadLettersStuck")
     };
-    assert_eq!(
-        eventually("the problem", &stuck).await.message,
-        "queue q has dead letters that cannot move: one is too large for its destination (MESSAGE_TOO_LARGE)"
-    );
+    let message = eventually("the problem", &stuck).await.message;
+    let expected = "queue q has dead letters that cannot move: a destination's topic is read-only";
+    assert!(message.starts_with(expected), "{message}");
     let change = [(keys::DEAD_LETTER_TOPIC.to_owned(), Some("large".to_owned()))];
     p.a.core.queues().admin().configure_queue(&ctx(), "q", &change).await.unwrap();
     assert_eq!(p.a.next("large").await.body.len(), 100_000);

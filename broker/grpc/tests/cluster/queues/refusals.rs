@@ -66,7 +66,7 @@ impl Node {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_remedy_frees_the_key_of_a_refused_dead_letter_also_after_a_takeover() {
-    const TARGETS: [&str; 3] = ["full", "frozen", "small"];
+    const TARGETS: [&str; 2] = ["full", "frozen"];
     let p = Pair::start().await;
     p.a.create("roomy", &[LONG]).await;
     for target in TARGETS {
@@ -76,7 +76,6 @@ async fn each_remedy_frees_the_key_of_a_refused_dead_letter_also_after_a_takeove
         }
     }
     p.a.set_topic("frozen", &[("read.only", "true")]).await;
-    p.a.set_topic("small", &[("max.message.bytes", "65536")]).await;
     p.a.fill_topic("full").await;
     for target in TARGETS {
         for remedy in ["redirect", "delete", "purge"] {
@@ -105,6 +104,35 @@ async fn each_remedy_frees_the_key_of_a_refused_dead_letter_also_after_a_takeove
     }
     assert_eq!(p.a.receive("roomy", 10).await.len(), TARGETS.len());
     p.b.expect_stuck(None).await;
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_queue_has_accepted_fits_every_destination_of_its_dead_letters() {
+    const DESTINATIONS: [&str; 3] = ["direct", "first", "second"];
+    let p = Pair::start().await;
+    for name in DESTINATIONS {
+        p.a.create(name, &[LONG]).await;
+        p.a.set_topic(name, &[("max.message.bytes", "2048")]).await;
+    }
+    p.a.create_exchange("dead", ExchangeKind::Fanout).await;
+    for name in ["first", "second"] {
+        p.a.add_binding(binding("dead", queue(name), "")).await;
+    }
+    p.a.create_fifo("by-topic", (keys::DEAD_LETTER_TOPIC, "direct")).await;
+    p.a.create_fifo("by-exchange", (keys::DEAD_LETTER_EXCHANGE, "dead")).await;
+    let sizes = [10, 2 << 20, 20];
+    for name in ["by-topic", "by-exchange"] {
+        p.a.set_topic(name, &[("max.message.bytes", "4194304")]).await;
+        for size in sizes {
+            p.a.send_and_reject(name, "k", &"x".repeat(size)).await;
+        }
+    }
+    for name in DESTINATIONS {
+        for size in sizes {
+            assert_eq!(p.a.next(name).await.body.len(), size, "{name}");
+        }
+    }
     p.stop().await;
 }
 

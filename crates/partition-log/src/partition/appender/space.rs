@@ -67,7 +67,7 @@ impl Appender {
         is_urgent: bool,
     ) -> Result<Reservation, ProduceError> {
         let is_essential = self.claim_spare_headroom(bytes as u64, is_urgent).await?;
-        Ok(Reservation { is_essential, ..self.reserve(bytes, is_essential, None).await? })
+        Ok(Reservation { is_essential, is_move: true, ..self.reserve(bytes, is_essential, None).await? })
     }
 
     /// Returns true if the disks are full and `bytes` may use their spare headroom, and false if they are not full.

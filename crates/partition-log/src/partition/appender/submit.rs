@@ -64,7 +64,13 @@ impl Appender {
                 return Err(ProduceError::Overloaded { retry_after: wait });
             }
         }
-        Ok(Reservation { _memory: memory, _shared_memory: shared, allows_new: true, is_essential: false })
+        Ok(Reservation {
+            _memory: memory,
+            _shared_memory: shared,
+            allows_new: true,
+            is_essential: false,
+            is_move: false,
+        })
     }
 
     pub(in crate::partition) fn submit(
@@ -183,7 +189,7 @@ impl Appender {
         append_time_ms: i64,
     ) -> Result<Admission, ProduceError> {
         let batches = request.batches.as_slice();
-        self.check_sizes(state, batches)?;
+        self.check_sizes(state, batches, request.reservation.as_ref().is_some_and(|r| r.is_move))?;
         self.make_room_for_producers(state, batches);
         let ids: Vec<i64> = match batches {
             [_] => Vec::new(),
@@ -198,14 +204,14 @@ impl Appender {
         result
     }
 
-    fn check_sizes(&self, state: &State, batches: &[Batch]) -> Result<(), ProduceError> {
+    fn check_sizes(&self, state: &State, batches: &[Batch], is_move: bool) -> Result<(), ProduceError> {
         if batches.is_empty() {
             return Err(ProduceError::Empty);
         }
         let max = self.owner.ctx.config.max_message_bytes(&state.config);
         let mut sum = 0;
         for b in batches {
-            if b.bytes.len() > max && !b.header.attributes.is_control() {
+            if b.bytes.len() > max && !is_move && !b.header.attributes.is_control() {
                 return Err(ProduceError::TooLarge { bytes: b.bytes.len(), max });
             }
             if !state.producers.fits_transaction(&b.header) {

@@ -32,8 +32,8 @@ pub(super) enum Obstacle {
     /// It has `retention.overflow=reject`, and is at its limit.
     Full,
     ReadOnly,
-    /// The messages exceed its `max.message.bytes`.
-    TooLarge,
+    /// It is read-only, and the messages exceed its `max.message.bytes`. That limit stays, because it must not hold them up.
+    SmallAndReadOnly,
     Missing,
 }
 
@@ -79,7 +79,7 @@ fn combinations() -> Vec<(Route, Obstacle, Remedy)> {
     use Remedy::{DeleteMessages, DrainTarget, FixTarget, Purge, Rebind, Redirect};
     let mut all = Vec::new();
     for route in [Route::Topic, Route::Exchange, Route::SecondDestination] {
-        for obstacle in [Obstacle::Full, Obstacle::ReadOnly, Obstacle::TooLarge, Obstacle::Missing] {
+        for obstacle in [Obstacle::Full, Obstacle::ReadOnly, Obstacle::SmallAndReadOnly, Obstacle::Missing] {
             let remedies = [Redirect, Rebind, DeleteMessages, Purge, FixTarget, DrainTarget];
             all.extend(remedies.map(|remedy| (route, obstacle, remedy)));
         }

@@ -29,12 +29,14 @@ impl Driver {
         let (progress, target) = (self.progress.clone(), self.case.target());
         let (run, admin) = (&progress.run, progress.run.client.admin());
         let config = match self.case.obstacle {
-            Obstacle::ReadOnly => Some(setting("read.only", true)),
-            Obstacle::TooLarge => Some(setting("max.message.bytes", 1_024)),
+            Obstacle::ReadOnly => Some(vec![setting("read.only", true)]),
+            Obstacle::SmallAndReadOnly => {
+                Some(vec![setting("read.only", true), setting("max.message.bytes", 1_024)])
+            }
             Obstacle::Full | Obstacle::Missing => None,
         };
         if let Some(config) = config {
-            let (span, _) = run.timed(Box::pin(admin.alter_topic(&target, 0, [config]))).await;
+            let (span, _) = run.timed(Box::pin(admin.alter_topic(&target, 0, config))).await;
             self.obstacle_may_return |= !span.is_final && self.case.remedy == Remedy::FixTarget;
         }
         if self.case.obstacle == Obstacle::Full {
@@ -87,8 +89,7 @@ impl Driver {
                 return run.queues.create(request).await.map(drop);
             }
             (_, Obstacle::Full) => setting("retention.bytes", 1_u64 << 30),
-            (_, Obstacle::ReadOnly) => setting("read.only", false),
-            (_, Obstacle::TooLarge) => setting("max.message.bytes", ""),
+            (_, Obstacle::ReadOnly | Obstacle::SmallAndReadOnly) => setting("read.only", false),
         };
         run.client.admin().alter_topic(&target, 0, [config]).await.map(drop)
     }
