@@ -4,6 +4,7 @@
 mod apply;
 mod deletions;
 pub mod limits;
+pub mod roll;
 pub mod settings;
 mod stored;
 mod table;

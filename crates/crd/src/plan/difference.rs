@@ -2,6 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_topic_config::{
+    predict,
+    roll::{roll_bytes, roll_ms},
+};
+use tidemill_types::TopicConfig;
+
 use super::{TopicObserved, TopicSeen};
 use crate::topic::TopicConfigWish as TopicWish;
 
@@ -11,7 +17,8 @@ pub(super) fn differences(wish: &TopicWish, topic: &TopicSeen, seen: &TopicObser
     if wish.partitions != topic.partitions {
         out.push(format!("partitions: {} -> {}", topic.partitions, wish.partitions));
     }
-    let wanted = effective(wish, seen);
+    let mut wanted = effective(wish, seen);
+    wanted.extend(derived(wish, topic, &seen.defaults));
     let mut keys: Vec<&String> = wanted.keys().chain(topic.config.keys()).collect();
     // Only a mirror sets these, and applying the topic again would not remove them.
     keys.retain(|key| !tidemill_types::mirror::MIRROR_KEYS.contains(&key.as_str()));
@@ -26,6 +33,29 @@ pub(super) fn differences(wish: &TopicWish, topic: &TopicSeen, seen: &TopicObser
         }
     }
     out
+}
+
+/// The values that brokers derive from the retention, whether or not the spec names them.
+fn derived(
+    wish: &TopicWish,
+    topic: &TopicSeen,
+    defaults: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    let number = |all: &BTreeMap<String, String>, key: &str| all.get(key)?.parse::<u64>().ok();
+    let (config, mut all) = (predict(TopicConfig::default(), &wish.config), Vec::new());
+    if let Some(default) = number(defaults, "roll.bytes") {
+        all.push(("roll.bytes".to_owned(), roll_bytes(&config, default).to_string()));
+    }
+    if let Some((shown, retention)) = number(defaults, "roll.ms").zip(number(defaults, "retention.ms")) {
+        // The default that brokers show is derived too. At one of its bounds, their own setting may be anywhere beyond it.
+        let [lowest, highest] = [0, u64::MAX].map(|extreme| {
+            let is_at_bound = roll_ms(&TopicConfig::default(), extreme, retention) == shown;
+            roll_ms(&config, if is_at_bound { extreme } else { shown }, retention)
+        });
+        let stored = number(&topic.config, "roll.ms").unwrap_or(shown);
+        all.push(("roll.ms".to_owned(), stored.max(lowest).min(highest).to_string()));
+    }
+    all
 }
 
 /// The wish with everything that it does not say, as the cluster will have it.
@@ -52,4 +82,65 @@ fn effective(wish: &TopicWish, seen: &TopicObserved) -> BTreeMap<String, String>
         all.insert("ackQuorum".to_owned(), quorum.to_string());
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::ClusterGate;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// The differences of a topic that has the settings `stored`, on brokers with these two defaults.
+    fn between(
+        stored: &BTreeMap<String, String>,
+        spec: &BTreeMap<String, String>,
+        [roll, kept]: [u64; 2],
+    ) -> Vec<String> {
+        let shown = |own: &BTreeMap<String, String>| {
+            let config = predict(TopicConfig::default(), own);
+            let mut all = BTreeMap::from([("retention.ms".to_owned(), kept.to_string())]);
+            all.extend(own.clone());
+            all.insert("roll.ms".to_owned(), roll_ms(&config, roll, kept).to_string());
+            all.insert("roll.bytes".to_owned(), roll_bytes(&config, 1 << 30).to_string());
+            all
+        };
+        let topic = TopicSeen {
+            id: 1,
+            partitions: 1,
+            config: shown(stored),
+            claim: None,
+            tombstone: None,
+            without_owner: 0,
+        };
+        let seen = TopicObserved {
+            gate: ClusterGate::Open,
+            topic: None,
+            defaults: shown(&BTreeMap::new()),
+            max_copies: None,
+        };
+        let spec =
+            TopicWish { name: "t".to_owned(), partitions: 1, config: spec.clone(), warnings: Vec::new() };
+        differences(&spec, &topic, &seen)
+    }
+
+    #[test]
+    fn what_brokers_derive_from_the_retention_is_no_difference() {
+        let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+        for retention in ["-1", "60000", "86400000", "7776000000"] {
+            let plain = BTreeMap::from([pair("retention.ms", retention)]);
+            for more in [None, Some(pair("roll.ms", "1000")), Some(pair("retention.bytes", "8000000"))] {
+                let spec = plain.clone().into_iter().chain(more).collect();
+                for kept in [1, 168, 8_760] {
+                    assert_eq!(
+                        between(&spec, &spec, [24 * HOUR_MS, kept * HOUR_MS]),
+                        [""; 0],
+                        "{spec:?} {kept}"
+                    );
+                }
+            }
+            let own = plain.clone().into_iter().chain([pair("roll.ms", "999999999")]).collect();
+            assert_eq!(between(&own, &plain, [24 * HOUR_MS, 168 * HOUR_MS]).len(), 1);
+        }
+    }
 }
