@@ -64,9 +64,12 @@ pub(super) fn adjust_budgets(input: &Input<'_>, closed: &[Role], children: &mut 
         let name = input.names.headless(role);
         let budget =
             children.iter_mut().find(|c| c["kind"] == "PodDisruptionBudget" && c["metadata"]["name"] == name);
-        let Some(most) = budget.and_then(|budget| budget.pointer_mut("/spec/maxUnavailable")) else {
-            continue;
-        };
+        let Some(budget) = budget else { continue };
+        // An eviction costs such a pod its volume, so one that is briefly unready must not pass a closed budget.
+        if super::nodes::has_local_volumes(input, role) {
+            budget["spec"]["unhealthyPodEvictionPolicy"] = "IfHealthyBudget".into();
+        }
+        let Some(most) = budget.pointer_mut("/spec/maxUnavailable") else { continue };
         let pods = input.observed.pods.values().filter(|pod| pod.role == Some(role) && !pod.deleting);
         let idle = i64::try_from(pods.filter(|pod| is_idle(input, &pod.name)).count()).unwrap_or(0);
         let planned = most.as_i64().unwrap_or(0);

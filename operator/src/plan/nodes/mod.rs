@@ -56,6 +56,14 @@ pub(super) fn closed_node<'a>(input: &Input<'a>, pod: &PodView) -> Option<&'a st
         .then_some(volume.node.as_str())
 }
 
+/// Whether `nodeReplacement` gives up a volume of this role when its pod is evicted.
+pub(super) fn has_local_volumes(input: &Input<'_>, role: Role) -> bool {
+    let (Some(_), Some(Ok(nodes))) = (&input.cluster.spec.node_replacement, &input.observed.nodes) else {
+        return false;
+    };
+    local_volumes(input, nodes).iter().any(|volume| volume.is(role))
+}
+
 /// A volume that is tied to a node.
 struct Local<'a> {
     claim: &'a ClaimView,

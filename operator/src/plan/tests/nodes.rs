@@ -41,6 +41,21 @@ fn rule_25_the_members_of_a_vanished_node_are_replaced_one_at_a_time_even_withou
 }
 
 #[test]
+fn an_unready_pod_with_a_local_volume_does_not_pass_a_closed_budget() {
+    let policies = |world: &NodeWorld| {
+        let observed = world.observe();
+        [Role::Meta, Role::Bookie].map(|role| {
+            let mut budget = observed.child("PodDisruptionBudget", &observed.names.headless(role));
+            budget["spec"]["unhealthyPodEvictionPolicy"].take()
+        })
+    };
+    let mut world = with_spare_node(3);
+    assert_eq!(policies(&world), ["IfHealthyBudget"; 2]);
+    world.w.cluster.spec.node_replacement = None;
+    assert_eq!(policies(&world), ["AlwaysAllow"; 2]);
+}
+
+#[test]
 fn nothing_is_replaced_without_the_setting_or_the_permission() {
     let mut world = with_spare_node(4);
     world.w.cluster.spec.node_replacement = None;
