@@ -15,26 +15,8 @@ trap 'git -C "$folder" worktree remove --force "$work/base"; rm -rf "$work"' EXI
 # The change may be the one that adds the folder.
 mkdir -p "$work/base/$prefix"
 
-# Prints the path of the manifests in folder $1. A kustomization is first built into the file $2.
-manifests() {
-    if [[ -f $1/kustomization.yaml ]] && command -v kubectl >/dev/null; then
-        kubectl kustomize "$1" >"$2" || exit 2
-        echo "$2"
-    else
-        echo "$1"
-    fi
-}
-new=$(manifests "$folder" "$work/new.yaml")
-# The change may repair a base that does not build. Its files are then compared as they are.
-is_base_built=true
-base=$(manifests "$work/base/$prefix" "$work/base.yaml") || { base=$work/base/$prefix; is_base_built=false; }
-
 status=0
-tidemill plan -f "$new" --base "$base" -o markdown "${@:3}" >plan.md || status=$?
-if [[ $is_base_built == false ]]; then
-    printf '\n**The base does not build, so this plan may miss deletions.**\n' >>plan.md
-    status=$((status == 0 ? 1 : status))
-fi
+tidemill plan -f "$folder" --base "$work/base/$prefix" -o markdown "${@:3}" >plan.md || status=$?
 # A new folder may be a renamed one, whose deletions the plan cannot see.
 if [[ $status == 0 ]] && grep -q '^\*\*The base is empty' plan.md; then
     status=1

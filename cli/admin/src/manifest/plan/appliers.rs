@@ -12,6 +12,8 @@ use super::{
 };
 use crate::manifest::folders::KUSTOMIZATIONS;
 
+/// The name that `flux bootstrap` gives to the repository with Flux's own manifests, and to the Kustomization that applies them.
+pub(super) const OWN_REPOSITORY: &str = "flux-system";
 /// The fields of a spec that decide only when and how it is applied.
 const ROUTINE: [&str; 26] = [
     "decryption",
@@ -55,6 +57,9 @@ const FOLLOWED: [&str; 11] = [
     "postBuild",
     "targetNamespace",
 ];
+/// The fields whose effect a build computes. Without a build, the whole spec is compared.
+const BUILT: [&str; 6] =
+    ["buildMetadata", "components", "helm", "ignoreMissingComponents", "values", "valuesFrom"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tool {
@@ -80,8 +85,9 @@ pub(super) struct Source<'a> {
     /// Whether it has options that only the tool can evaluate.
     pub(super) needs_build: bool,
     pub(super) edits: Edits,
-    tool: Tool,
-    directory: &'a Value,
+    pub(super) tool: Tool,
+    /// Its entry in an Application.
+    pub(super) entry: &'a Value,
 }
 
 /// A copy of a map without some fields.
@@ -139,13 +145,13 @@ impl<'a> Applier<'a> {
     pub(super) fn sources(self) -> Vec<Source<'a>> {
         let spec = self.spec();
         let has_inline_objects = mentions_our_api(&spec.to_string());
-        let source = |path, may_hold_objects: bool, needs_build, options: &Value, directory| Source {
+        let source = |path, may_hold_objects: bool, needs_build, options: &Value, entry| Source {
             path,
             may_hold_objects: may_hold_objects || has_inline_objects,
             needs_build,
             edits: Edits::of(options),
             tool: self.tool,
-            directory,
+            entry,
         };
         let none: &'a Value = &Value::Null;
         match self.tool {
@@ -154,9 +160,10 @@ impl<'a> Applier<'a> {
                 vec![source(Some(path), true, !items(&spec["components"]).is_empty(), spec, none)]
             }
             Tool::Helm => {
-                let is_in_git = self.source_ref()["kind"] == "GitRepository";
+                let is_folder =
+                    matches!(self.source_ref()["kind"].as_str(), Some("GitRepository" | "Bucket"));
                 vec![source(
-                    spec["chart"]["spec"]["chart"].as_str().filter(|_| is_in_git),
+                    spec["chart"]["spec"]["chart"].as_str().filter(|_| is_folder),
                     false,
                     true,
                     none,
@@ -169,7 +176,7 @@ impl<'a> Applier<'a> {
                     let needs_build =
                         entry.get("plugin").is_some() || unfollowed(&entry["kustomize"]) != json!({});
                     let local = path.filter(|_| !self.is_set());
-                    source(local, path.is_some(), needs_build, &entry["kustomize"], &entry["directory"])
+                    source(local, path.is_some(), needs_build, &entry["kustomize"], entry)
                 };
                 self.argo_sources().into_iter().map(of_argo).collect()
             }
@@ -179,10 +186,40 @@ impl<'a> Applier<'a> {
     /// The fields whose effect on local manifests is unknown.
     pub(super) fn unfollowed_fields(self) -> Value {
         let spec = self.spec();
-        let sources =
-            self.argo_sources().into_iter().map(|source| without(&unfollowed(source), &["kustomize"]));
-        let own = without(&unfollowed(spec), &["source", "sources", "destination"]);
+        let sources = self
+            .argo_sources()
+            .into_iter()
+            .map(|source| without(&without(&unfollowed(source), &BUILT), &["kustomize"]));
+        // The repository of a chart is compared through its reference.
+        let own =
+            without(&without(&unfollowed(spec), &BUILT), &["source", "sources", "destination", "chart"]);
+        // Flux uninstalls a release that moves to another namespace.
+        let own = json!([own, self.release_namespace()]);
         json!([own, unfollowed(&spec["destination"]), sources.collect::<Vec<_>>()])
+    }
+
+    /// The namespace of a HelmRelease's objects that name none.
+    pub(super) fn release_namespace(self) -> Option<&'a str> {
+        if self.tool != Tool::Helm {
+            return None;
+        }
+        self.spec()["targetNamespace"].as_str().or_else(|| self.value["metadata"]["namespace"].as_str())
+    }
+
+    /// Whether it applies a new revision without being asked.
+    pub(super) fn is_automatic(self) -> bool {
+        let automated = &self.spec()["syncPolicy"]["automated"];
+        match self.tool {
+            Tool::Flux | Tool::Helm => self.spec()["suspend"] != true,
+            Tool::Argo => automated.is_object() && automated["enabled"] != false,
+        }
+    }
+
+    /// Whether an automatic sync may prune at all. Argo CD has a switch for that, and another for a source without files.
+    pub(super) fn prunes_by_itself(self, has_files: bool) -> bool {
+        let automated = &self.spec()["syncPolicy"]["automated"];
+        self.tool != Tool::Argo
+            || (automated["prune"] == true && (has_files || automated["allowEmpty"] == true))
     }
 
     /// Whether deleting it deletes what it has applied.
@@ -234,12 +271,13 @@ impl Source<'_> {
         if self.tool != Tool::Argo {
             return is_yaml;
         }
+        let directory = &self.entry["directory"];
         let is_listed = |field: &str| {
-            let patterns = self.directory[field].as_str().filter(|patterns| !patterns.is_empty())?;
+            let patterns = directory[field].as_str().filter(|patterns| !patterns.is_empty())?;
             Some(glob::matches_with_braces(patterns, &path))
         };
-        (is_yaml || path.ends_with(".json"))
-            && (self.directory["recurse"] == true || !path.contains('/'))
+        (is_yaml || path.ends_with(".json") || file.is_jsonnet())
+            && (directory["recurse"] == true || !path.contains('/'))
             && is_listed("include") != Some(false)
             && is_listed("exclude") != Some(true)
     }

@@ -42,6 +42,18 @@ impl Edits {
         }
     }
 
+    /// Whether a patch may change a Tidemill object.
+    pub(super) fn may_patch_ours(&self) -> bool {
+        let is_for_others =
+            |entry: &Value| Patch::parse(entry).is_ok_and(|all| all.iter().all(Patch::is_for_other_kind));
+        !self.patches.iter().all(is_for_others)
+    }
+
+    /// Whether kustomize should apply them, if it is installed.
+    pub(super) fn need_build(&self) -> bool {
+        self.may_patch_ours() || !self.prefix.is_empty() || !self.suffix.is_empty()
+    }
+
     pub(super) fn annotations_of_tools(&self) -> Vec<String> {
         let of_tools =
             self.annotations.iter().filter(|(key, _)| TOOLS.iter().any(|tool| key.starts_with(tool)));
@@ -64,8 +76,13 @@ impl Edits {
                 tree.retain(&|document| !document.value.is_null());
             }
         }
-        tree.all_mut().for_each(|document| self.edit_metadata(document));
+        self.edit_all(tree);
         Ok(())
+    }
+
+    /// Makes the edits other than patches.
+    pub(super) fn edit_all(&self, tree: &mut Tree) {
+        tree.all_mut().for_each(|document| self.edit_metadata(document));
     }
 
     fn edit_metadata(&self, document: &mut Document) {

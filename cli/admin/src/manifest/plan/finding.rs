@@ -1,6 +1,6 @@
 //! What a plan consists of.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use serde::Serialize;
 use tidemill_cli_common::error::CliError;
@@ -9,7 +9,7 @@ use tidemill_crd::{Outcome, Reason, Verdict};
 /// Lines of detail of one finding.
 const MAX_DETAILS: usize = 50;
 /// Characters of a message or of a line of detail.
-const MAX_CHARS: usize = 4_000;
+pub(super) const MAX_CHARS: usize = 4_000;
 
 /// How much attention a finding needs, the most first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -110,7 +110,7 @@ impl std::fmt::Display for ObjectId {
 }
 
 /// One effect of the change.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct Finding {
     pub(super) level: Level,
     pub(super) effect: Effect,
@@ -151,11 +151,13 @@ pub(super) struct Findings {
     /// The number of their other documents.
     pub(super) skipped: usize,
     pub(super) all: Vec<Finding>,
+    /// The repositories, which are left out of the paths that people read.
+    pub(super) roots: Vec<PathBuf>,
 }
 
 impl Findings {
     pub(super) fn new(objects: usize, skipped: usize) -> Self {
-        Self { objects, skipped, all: Vec::new() }
+        Self { objects, skipped, all: Vec::new(), roots: Vec::new() }
     }
 
     /// The plan of manifests that cannot be read.
@@ -204,7 +206,7 @@ impl Findings {
         let refused = self.all.iter().filter(|finding| finding.level == Level::Refused);
         let refused: BTreeSet<Option<ObjectId>> = refused.map(|finding| finding.object.clone()).collect();
         self.all.retain(|finding| finding.level != Level::Safe || !refused.contains(&finding.object));
-        self.all.sort_by_key(|finding| (finding.level, finding.effect == Effect::Updated));
+        self.sort();
         for finding in &mut self.all {
             if finding.details.len() > MAX_DETAILS {
                 let more = finding.details.split_off(MAX_DETAILS).len();
@@ -214,6 +216,10 @@ impl Findings {
                 shorten(text, MAX_CHARS);
             }
         }
+    }
+
+    pub(super) fn sort(&mut self) {
+        self.all.sort_by_key(|finding| (finding.level, finding.effect == Effect::Updated));
     }
 
     pub(super) fn worst(&self) -> Level {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 use tidemill_cli_common::{error::CliError, output};
 
-use super::{edits::Edits, patch::Patch, tree::items, variables};
+use super::{edits::Edits, tree::items, variables};
 use crate::manifest::{documents, folders::KUSTOMIZATIONS, read};
 
 /// The fields that list files and folders.
@@ -53,15 +53,19 @@ pub(super) fn folder_of(path: &Path) -> Option<PathBuf> {
     Some(if folder.as_os_str().is_empty() { PathBuf::from(".") } else { folder.to_owned() })
 }
 
-fn is_remote(resource: &str) -> bool {
+/// The kustomization file of a folder.
+pub(super) fn file_in(folder: &Path) -> Option<PathBuf> {
+    KUSTOMIZATIONS.iter().map(|name| folder.join(name)).find(|path| path.is_file())
+}
+
+pub(super) fn is_remote(resource: &str) -> bool {
     resource.contains("://") || ["git@", "github.com/"].iter().any(|start| resource.starts_with(start))
 }
 
 impl Kustomization {
     /// `None` if the folder has none.
     pub(super) fn read(folder: &Path) -> Result<Option<Self>, CliError> {
-        let Some(path) = KUSTOMIZATIONS.iter().map(|name| folder.join(name)).find(|path| path.is_file())
-        else {
+        let Some(path) = file_in(folder) else {
             return Ok(None);
         };
         let (name, text) = read::content(&path)?;
@@ -89,9 +93,7 @@ impl Kustomization {
         transformers.retain(|field, value| !HARMLESS.contains(&field.as_str()) && !is_empty(value));
         let mut edits = Edits::of(&value);
         edits.patches = patches(folder, &value)?;
-        let is_for_others =
-            |entry: &Value| Patch::parse(entry).is_ok_and(|all| all.iter().all(Patch::is_for_other_kind));
-        if edits.patches.iter().all(is_for_others) {
+        if !edits.may_patch_ours() {
             transformers.retain(|field, _| !PATCHES.contains(&field.as_str()));
         }
         let generated = config_maps(folder, &value)?;
@@ -123,6 +125,11 @@ fn patches(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliError>
     Ok(all)
 }
 
+/// The key and the path in an entry of a generator's `files`: `KEY=PATH`, or a path whose last name is the key.
+pub(super) fn keyed_file(entry: &str) -> (&str, &str) {
+    entry.split_once('=').unwrap_or((entry.rsplit('/').next().unwrap_or(entry), entry))
+}
+
 fn config_maps(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliError> {
     let mut all = Vec::new();
     for generator in items(&kustomization["configMapGenerator"]) {
@@ -134,8 +141,17 @@ fn config_maps(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliEr
             }
         }
         lines.extend(items(&generator["literals"]).iter().filter_map(Value::as_str).map(str::to_owned));
-        let data: variables::Variables =
+        let mut data: variables::Variables =
             lines.iter().filter_map(|line| variables::assignment(line).ok()).collect();
+        // A HelmRelease can take its values from such a file.
+        for entry in items(&generator["files"]).iter().filter_map(Value::as_str) {
+            let (key, file) = keyed_file(entry);
+            if key.ends_with(".yaml")
+                && let Ok(text) = text_of(folder, file)
+            {
+                data.insert(key.to_owned(), text);
+            }
+        }
         all.push(json!({"kind": "ConfigMap", "metadata": {"name": generator["name"]}, "data": data}));
     }
     Ok(all)

@@ -4,6 +4,7 @@ use tidemill_types::text::escape;
 
 use super::{
     finding::{Finding, Findings},
+    repeats,
     report::{heading, lines_below, subject, totals, verdict},
 };
 
@@ -13,10 +14,11 @@ const MAX_BYTES: usize = 60_000;
 pub(super) fn document(findings: &Findings) -> String {
     let mut text = format!("### Tidemill plan\n\n**{}** {}\n", verdict(findings), totals(findings));
     let mut section = None;
-    for (index, finding) in findings.all.iter().enumerate() {
-        let item = item(finding);
+    let all = repeats::left_out(&findings.all);
+    for (index, finding) in all.iter().enumerate() {
+        let item = item(finding, findings);
         if text.len() + item.len() > MAX_BYTES {
-            let more = findings.all.len() - index;
+            let more = all.len() - index;
             return text
                 + &format!(
                     "\n{more} more findings do not fit here. `tidemill plan` without `-o` lists all.\n"
@@ -30,8 +32,10 @@ pub(super) fn document(findings: &Findings) -> String {
     text
 }
 
-fn item(finding: &Finding) -> String {
-    let mut item = format!("- {}: {}\n", code(&escape(&subject(finding))), inline(&finding.message));
+fn item(finding: &Finding, findings: &Findings) -> String {
+    let (subject, file) = subject(finding, findings);
+    let file = file.map(|file| format!(" ({})", code(&escape(file)))).unwrap_or_default();
+    let mut item = format!("- {}: {}{file}\n", code(&escape(&subject)), inline(&finding.message));
     item.extend(lines_below(finding).iter().map(|line| format!("  - {}\n", inline(line))));
     item
 }

@@ -3,6 +3,8 @@
 //! ```text
 //! tree       reads the Tidemill objects of files, folders and streams
 //! follow     reads them as Flux and Argo CD would, with their edits and variables
+//! build      runs kustomize and Helm on a copy, for the folders that need them
+//! states     reads both sides, and the state that Flux can apply between them (`earlier`)
 //! prune      decides which objects those tools and Kubernetes delete
 //! objects    validates them as the API server does, and gives them their types
 //! steps      pairs the old and new objects that declare the same thing
@@ -18,9 +20,12 @@
 mod access;
 mod adoption;
 mod appliers;
+mod build;
+mod builds;
 mod clusters;
 mod dead_letters;
 mod declared;
+mod earlier;
 mod edits;
 mod exchanges;
 mod exposure;
@@ -40,16 +45,20 @@ mod mirrors;
 mod objects;
 mod outages;
 mod patch;
+mod paths;
 mod pods;
 mod policies;
 mod policy_moves;
 mod protection;
 mod prune;
+mod queues;
 mod ranges;
 mod readers;
 mod references;
+mod repeats;
 mod report;
 mod schemas;
+mod states;
 mod steps;
 mod strays;
 #[cfg(test)]
@@ -60,7 +69,10 @@ mod users;
 mod variables;
 mod walk;
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
 use tidemill_cli_common::{
@@ -70,10 +82,12 @@ use tidemill_cli_common::{
 
 pub use self::live::Connection;
 use self::{
+    build::Programs,
     clusters::Clusters,
-    finding::{Findings, Level},
+    finding::{Effect, Findings, Level, ObjectId},
     objects::Objects,
     report::Format,
+    states::States,
     tree::{Side, Tree},
     variables::VariableArgs,
 };
@@ -136,12 +150,34 @@ fn read_and_compare(args: &PlanArgs, connection: Option<&Connection>) -> Result<
             .help("save the other manifests in a file"));
     }
     let (of_new, of_base) = args.variables.read()?;
-    let new = Tree::of(Side { paths: &args.files, other: &args.base, is_base: false, variables: &of_new })?;
-    let base = Tree::of(Side { paths: &args.base, other: &args.files, is_base: true, variables: &of_base })?;
-    if new.is_empty() {
+    let namespace = args.namespace.as_str();
+    let new = Side { paths: &args.files, other: &args.base, is_base: false, variables: &of_new, namespace };
+    let base = Side { paths: &args.base, other: &args.files, is_base: true, variables: &of_base, namespace };
+    let states = States::read(base, new, Programs::on_path())?;
+    if states.new.is_empty() {
         output::note("note: the new manifests contain no Tidemill objects");
     }
-    Ok(compare(base, new, &args.namespace, connection))
+    Ok(compare_states(states, namespace, connection))
+}
+
+fn compare_states(states: States, namespace: &str, connection: Option<&Connection>) -> Findings {
+    let States { base, new, third, unbuilt, roots } = states;
+    let losses = third.map(|third| {
+        let mut before = base.clone();
+        before.documents.iter_mut().for_each(|document| document.set_default_namespace(namespace));
+        let existing: BTreeSet<ObjectId> = before.documents.iter().map(tree::Document::id).collect();
+        // A cluster can refute a finding, which the third state must not bring back.
+        let known = compare(base.clone(), new.clone(), namespace, None);
+        earlier::losses(compare(before, third, namespace, None), &known, &existing)
+    });
+    let mut findings = compare(base, new, namespace, connection);
+    findings.all.extend(losses.into_iter().flat_map(|losses| losses.all));
+    for (at, warning) in unbuilt {
+        findings.add_for_file(&at, Effect::NotChecked, warning);
+    }
+    findings.roots = roots;
+    findings.sort();
+    findings
 }
 
 fn compare(base: Tree, new: Tree, namespace: &str, connection: Option<&Connection>) -> Findings {
@@ -156,13 +192,15 @@ fn compare(base: Tree, new: Tree, namespace: &str, connection: Option<&Connectio
     references::to_topics(&groups, &topics, &mut findings);
     references::to_subjects(&topics, &schemas, &mut findings);
     let protected = protection::Protected::new(&topics, &groups, &clusters);
-    topics::plan(&topics, &groups, &clusters, &protected, &mut findings);
-    groups::plan(&groups, &clusters, &protected, &mut findings);
-    first_queues::plan(&groups, &topics, &protected, &mut findings);
     let exchanges = objects.of_kind("Exchange", &mut findings);
-    exchanges::plan(&exchanges, &clusters, &mut findings);
     let routing = dead_letters::Routing { groups: &groups, topics: &topics, exchanges: &exchanges };
-    dead_letters::plan(routing, &protected, &mut findings);
+    let routes = dead_letters::Routes::new(routing);
+    topics::plan(&routes, &clusters, &protected, &mut findings);
+    groups::plan(&routes, &clusters, &protected, &mut findings);
+    queues::plan(&groups, &topics, &clusters, &mut findings);
+    first_queues::plan(&groups, &topics, &protected, &mut findings);
+    exchanges::plan(&exchanges, &clusters, &mut findings);
+    dead_letters::plan(&routes, &protected, &mut findings);
     references::to_exchanges(&groups, &exchanges, &mut findings);
     mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
     schemas::plan(&schemas, &clusters, &mut findings);

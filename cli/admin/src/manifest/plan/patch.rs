@@ -1,15 +1,26 @@
 //! Applies kustomize's two kinds of patches: partial objects, and lists of JSON Patch operations.
 
+use std::cell::OnceCell;
+
+use json_patch::{AddOperation, PatchOperation};
+use regex::{Regex, RegexBuilder};
 use serde_json::{Map, Value, json};
 
-use super::glob;
 use crate::manifest::kind::Kind;
 
 /// Bytes of a value that an operation copies. Copying a value into itself doubles it.
 const MAX_COPY_BYTES: usize = 1 << 20;
+/// Names in the path of an operation. Moving values into each other would nest them without a limit.
+const MAX_DEPTH: usize = 32;
+/// Bytes of a compiled target.
+const MAX_PATTERN_BYTES: usize = 1 << 20;
+/// The fields of a target that are regular expressions.
+const PATTERNS: [&str; 5] = ["kind", "group", "version", "name", "namespace"];
 
 pub(super) struct Patch {
     target: Value,
+    /// For each of [`PATTERNS`], compiled for the first object that needs it.
+    patterns: [OnceCell<Result<Regex, regex::Error>>; 5],
     body: Value,
 }
 
@@ -31,7 +42,7 @@ impl Patch {
                 }
                 target => target.clone(),
             };
-            patches.push(Self { target, body });
+            patches.push(Self { target, patterns: Default::default(), body });
         }
         Ok(patches)
     }
@@ -67,14 +78,15 @@ impl Patch {
         let api_version = object["apiVersion"].as_str().unwrap_or_default();
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let wanted = |field: &str| self.target[field].as_str().filter(|text| !text.is_empty());
-        for (field, actual) in [
-            ("kind", object["kind"].as_str().unwrap_or_default()),
-            ("group", group),
-            ("version", version),
-            ("name", metadata["name"].as_str().unwrap_or_default()),
-            ("namespace", metadata["namespace"].as_str().unwrap_or("default")),
-        ] {
-            if !wanted(field).map_or(Ok(true), |pattern| matches(pattern, actual))? {
+        let actual = [
+            object["kind"].as_str().unwrap_or_default(),
+            group,
+            version,
+            metadata["name"].as_str().unwrap_or_default(),
+            metadata["namespace"].as_str().unwrap_or("default"),
+        ];
+        for ((field, compiled), actual) in PATTERNS.into_iter().zip(&self.patterns).zip(actual) {
+            if !wanted(field).map_or(Ok(true), |pattern| matches(pattern, compiled, actual))? {
                 return Ok(false);
             }
         }
@@ -85,23 +97,20 @@ impl Patch {
     }
 }
 
-/// Targets are regular expressions. This covers alternatives, `.` and `.*`, and refuses the rest.
-fn matches(pattern: &str, text: &str) -> Result<bool, String> {
-    let plain =
-        pattern.trim_start_matches('^').trim_end_matches('$').replace(".*", "\0").replace(".+", "?\0");
-    let (start, rest) = plain.split_once('(').unwrap_or(("", &plain));
-    let (choices, end) = rest.split_once(')').unwrap_or((rest, ""));
-    let is_plain = |part: &str| !part.contains(['\\', '[', '{', '(', ')', '*', '+', '^', '$']);
-    let has_option = pattern.contains('?') || start.contains('|') || end.contains('|');
-    if has_option || ![start, choices, end].into_iter().all(is_plain) {
-        return Err(format!(
-            "the target {pattern:?} is too complex; only `|`, one group, `.`, `.*` and `.+` are supported"
-        ));
+/// Patches are parsed for each file, so a plain name is compared without being compiled.
+fn matches(
+    pattern: &str,
+    compiled: &OnceCell<Result<Regex, regex::Error>>,
+    text: &str,
+) -> Result<bool, String> {
+    if pattern == text || pattern.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+        return Ok(pattern == text);
     }
-    let fits = |choice: &str| {
-        glob::matches(&format!("{start}{choice}{end}").replace('.', "?").replace('\0', "*"), text)
-    };
-    Ok(choices.split('|').any(fits))
+    let compile = || RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(MAX_PATTERN_BYTES).build();
+    match compiled.get_or_init(compile) {
+        Ok(regex) => Ok(regex.is_match(text)),
+        Err(error) => Err(format!("the target {pattern:?} is not a valid regular expression: {error}")),
+    }
 }
 
 /// Whether labels or annotations meet every requirement of a selector.
@@ -149,55 +158,20 @@ fn merge(value: &mut Value, patch: &Value) {
     *value = merged.into();
 }
 
-fn operate(object: &mut Value, operation: &Value) -> Result<(), String> {
-    let [op, path, from] = ["op", "path", "from"].map(|field| operation[field].as_str().unwrap_or_default());
-    let value = operation["value"].clone();
-    let done = match op {
-        "add" => add(object, path, value),
-        "remove" => remove(object, path).map(drop),
-        "replace" => {
-            // kustomize also replaces a field that is missing.
-            remove(object, path);
-            add(object, path, value)
+fn operate(object: &mut Value, written: &Value) -> Result<(), String> {
+    let [op, path] = ["op", "path"].map(|field| written[field].as_str().unwrap_or_default());
+    let fails = |why: &dyn std::fmt::Display| format!("the operation {op:?} fails at {path:?}: {why}");
+    if path.matches('/').count() > MAX_DEPTH || (op == "copy" && object.to_string().len() > MAX_COPY_BYTES) {
+        return Err(fails(&"the result would be too large"));
+    }
+    // kustomize takes a missing value for null.
+    let complete = json!({"op": op, "path": path, "from": written["from"], "value": written["value"]});
+    let operation = match serde_json::from_value(complete).map_err(|error| fails(&error))? {
+        // It also replaces a field that is missing.
+        PatchOperation::Replace(replace) if object.pointer(path).is_none() => {
+            PatchOperation::Add(AddOperation { path: replace.path, value: replace.value })
         }
-        "move" => remove(object, from).and_then(|moved| add(object, path, moved)),
-        "copy" if object.to_string().len() <= MAX_COPY_BYTES => {
-            object.pointer(from).cloned().and_then(|copied| add(object, path, copied))
-        }
-        "test" => (object.pointer(path) == Some(&value)).then_some(()),
-        _ => None,
+        other => other,
     };
-    done.ok_or_else(|| format!("the operation {op:?} fails at {path:?}"))
-}
-
-/// The map or list that holds `path`, and the key in it.
-fn parent<'a>(object: &'a mut Value, path: &str) -> Option<(&'a mut Value, String)> {
-    // Moving values into each other would nest them without a limit.
-    const MAX_DEPTH: usize = 32;
-    let (parent, key) = path.rsplit_once('/').filter(|_| path.matches('/').count() <= MAX_DEPTH)?;
-    Some((object.pointer_mut(parent)?, key.replace("~1", "/").replace("~0", "~")))
-}
-
-fn add(object: &mut Value, path: &str, value: Value) -> Option<()> {
-    match parent(object, path)? {
-        (Value::Object(map), key) => drop(map.insert(key, value)),
-        (Value::Array(list), key) if key == "-" => list.push(value),
-        (Value::Array(list), key) => {
-            let index = key.parse::<usize>().ok().filter(|index| *index <= list.len())?;
-            list.insert(index, value);
-        }
-        _ => return None,
-    }
-    Some(())
-}
-
-fn remove(object: &mut Value, path: &str) -> Option<Value> {
-    match parent(object, path)? {
-        (Value::Object(map), key) => map.remove(&key),
-        (Value::Array(list), key) => {
-            let index = key.parse::<usize>().ok().filter(|index| *index < list.len())?;
-            Some(list.remove(index))
-        }
-        _ => None,
-    }
+    json_patch::patch_unsafe(object, &[operation]).map_err(|error| fails(&error.kind))
 }

@@ -7,7 +7,7 @@ use tidemill_types::text::escape;
 
 use super::{
     finding::{Effect, Finding, Findings, Level},
-    markdown,
+    markdown, repeats,
 };
 
 /// Pods that a line for people names.
@@ -42,10 +42,12 @@ pub(super) fn json(findings: &Findings) -> Value {
 
 pub(super) fn text(findings: &Findings) -> String {
     let mut text = String::new();
-    for section in findings.all.chunk_by(|a, b| heading(a) == heading(b)) {
+    for section in repeats::left_out(&findings.all).chunk_by(|a, b| heading(a) == heading(b)) {
         text += &format!("{}:\n", heading(&section[0]));
         for finding in section {
-            text += &format!("  - {}: {}\n", escape(&subject(finding)), escape(&finding.message));
+            let (subject, file) = subject(finding, findings);
+            let file = file.map(|file| format!(" ({})", escape(file))).unwrap_or_default();
+            text += &format!("  - {}: {}{file}\n", escape(&subject), escape(&finding.message));
             text.extend(lines_below(finding).iter().map(|line| format!("      - {}\n", escape(line))));
         }
         text.push('\n');
@@ -58,7 +60,7 @@ pub(super) fn heading(finding: &Finding) -> &'static str {
         Level::Refused => "Invalid or refused",
         Level::Destructive => "Destructive",
         Level::Warning => "Warnings",
-        // These list every changed field, including those that are reported as destructive.
+        // These list the changed fields that no other finding names, whatever their effect.
         Level::Safe if finding.effect == Effect::Updated => "Updated objects",
         Level::Safe => "Safe changes",
     }
@@ -89,12 +91,14 @@ pub(super) fn totals(findings: &Findings) -> String {
     format!("Tidemill objects: {}. Other documents: {}.", findings.objects, findings.skipped)
 }
 
-/// The object of a finding. What has to be fixed is named with its file.
-pub(super) fn subject(finding: &Finding) -> String {
+/// The object of a finding and its file, or only the file.
+pub(super) fn subject<'a>(finding: &'a Finding, findings: &Findings) -> (String, Option<&'a str>) {
+    let source = finding.source.as_str();
+    let inner = findings.roots.iter().find_map(|root| source.strip_prefix(root.to_str()?)?.strip_prefix('/'));
+    let file = inner.unwrap_or(source);
     match &finding.object {
-        Some(object) if finding.level == Level::Refused => format!("{object} ({})", finding.source),
-        Some(object) => object.to_string(),
-        None => finding.source.clone(),
+        Some(object) => (object.to_string(), Some(file.strip_suffix(" document 1").unwrap_or(file))),
+        None => (file.to_owned(), None),
     }
 }
 

@@ -3,9 +3,10 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use serde_json::Value;
+#[cfg(test)]
 use tidemill_cli_common::error::CliError;
 
-use super::{finding::ObjectId, follow, variables::Variables};
+use super::{builds::Target, finding::ObjectId, variables::Variables};
 use crate::manifest::{documents, kind::Kind};
 
 /// An `apiVersion` with this in it is ours, or a misspelling that must not be skipped.
@@ -48,6 +49,8 @@ pub(super) struct Document {
     pub(super) is_replaced: bool,
     /// Whether it is in a hidden folder, and nothing among the manifests applies it.
     pub(super) is_stray: bool,
+    /// The build that has made it, and its file as a path from the built folder.
+    pub(super) build: Option<(Target, PathBuf)>,
 }
 
 impl Document {
@@ -121,6 +124,8 @@ pub(super) struct Side<'a> {
     /// A mistake in the base does not end the plan, because the change may be its repair.
     pub(super) is_base: bool,
     pub(super) variables: &'a Variables,
+    /// For manifests that do not set one.
+    pub(super) namespace: &'a str,
 }
 
 /// One side of the comparison, or one of its files.
@@ -145,11 +150,13 @@ impl Tree {
     /// Reads new manifests without variables.
     #[cfg(test)]
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
-        Self::of(Side { paths, other: &[], is_base: false, variables: &Variables::new() })
-    }
-
-    pub(super) fn of(side: Side<'_>) -> Result<Self, CliError> {
-        Ok(Self { is_given: !side.paths.is_empty(), ..follow::read(side)? })
+        Self::of(Side {
+            paths,
+            other: &[],
+            is_base: false,
+            variables: &Variables::new(),
+            namespace: "default",
+        })
     }
 
     /// Whether it certainly has no Tidemill objects.

@@ -27,12 +27,34 @@ const MAX_PATHS: usize = 200_000;
 const MAX_BYTES: usize = 256 << 20;
 /// Flux applies all hidden folders but these.
 const NEVER_APPLIED: [&str; 3] = [".git", ".github", ".circleci"];
+pub(super) const IGNORED: &str = "A .sourceignore file hides it from Flux.";
+
+/// What the hidden folders of a walk are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hidden {
+    /// The user has named a folder above them, so a mistake there only gets a warning.
+    MayBeStray,
+    /// Flux or Argo CD applies them like any other.
+    Applied,
+}
+
+/// A kustomization or a chart that the walk has not reached through another one.
+#[derive(Debug)]
+pub(super) struct Unit {
+    pub(super) path: PathBuf,
+    /// Its path without links.
+    pub(super) real: PathBuf,
+    /// The number of the walk's start, and the path from there.
+    pub(super) inner: PathBuf,
+}
 
 /// How the folders above a file change its meaning.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scope {
     /// The edits of its kustomizations, the outermost first.
     pub(super) edits: Vec<Rc<Edits>>,
+    /// The folder whose build has the file's objects.
+    pub(super) unit: Option<Rc<Unit>>,
     /// Set if the objects are incomplete until a tool has built them.
     pub(super) unbuilt: Option<Unbuilt>,
     /// The inputs of that tool, other than the files with the objects.
@@ -51,8 +73,11 @@ pub(super) struct Unbuilt {
 }
 
 impl Unbuilt {
-    pub(super) fn error(&self) -> CliError {
+    /// `cause` says why the plan has not built it.
+    pub(super) fn error(&self, cause: Option<&str>) -> CliError {
         let Self { folder, why, command } = self;
+        let why = cause
+            .map_or_else(|| why.clone(), |cause| format!("{why}, and the plan cannot build it: {cause}"));
         CliError::usage(folder, why)
             .help(format!("build it first, and plan the result: {command} {folder} > built.yaml"))
     }
@@ -62,6 +87,19 @@ impl Scope {
     /// Whether a path without links is in a hidden folder that neither the user nor a kustomization has named.
     pub(super) fn hides(&self, real: &Path) -> bool {
         self.hidden.as_ref().is_some_and(|hidden| real.starts_with(hidden))
+    }
+
+    /// Marks the objects of a file that the scope hides, whose mistakes only get a warning.
+    pub(super) fn mark_strays(&self, real: &Path, tree: &mut Tree) {
+        if self.hides(real) {
+            tree.stray_errors = std::mem::take(&mut tree.unreadable);
+            tree.all_mut().for_each(|document| document.is_stray = true);
+        }
+    }
+
+    /// The scope of the objects that a program has built from this one's files.
+    pub(super) fn after_build(&self) -> Self {
+        Self { hidden: self.hidden.clone(), ..Self::default() }
     }
 
     fn needs_build(&mut self, folder: &Path, why: String, command: &'static str, recipe: Value) {
@@ -82,15 +120,22 @@ pub(super) struct File {
     is_named: bool,
 }
 
-/// The state of reading one side.
+impl File {
+    /// Whether Argo CD would evaluate it. The plan reads a file that is named or listed, whatever its name.
+    pub(super) fn is_jsonnet(&self) -> bool {
+        is_jsonnet(&self.path) && !self.is_named && self.scope.edits.is_empty()
+    }
+}
+
+/// The state of reading one side. It keeps what it has parsed, so a side with standard input can be read again.
 pub(super) struct Walk {
     is_base: bool,
+    /// Whether a mistake is noted in `extra`, and does not end the plan.
+    pub(super) is_tolerant: bool,
     /// The paths of the other side, without links.
-    pub(super) other: Vec<PathBuf>,
+    other: Vec<PathBuf>,
     /// What was found outside the manifests: errors, remote resources and generated ConfigMaps.
     pub(super) extra: Tree,
-    /// Whether mistakes in hidden folders only get a warning. It is false for the folders that Flux or Argo CD applies.
-    pub(super) is_lenient: bool,
     parsed: BTreeMap<PathBuf, Tree>,
     /// For each folder, its `.sourceignore` and whether it is the root of a repository.
     ignore_files: BTreeMap<PathBuf, (String, bool)>,
@@ -101,6 +146,14 @@ pub(super) struct Walk {
 fn is_manifest(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
+}
+
+fn is_jsonnet(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "jsonnet")
+}
+
+pub(super) fn is_chart(folder: &Path) -> bool {
+    folder.join("Chart.yaml").is_file()
 }
 
 pub(super) fn is_repository(folder: &Path) -> bool {
@@ -134,7 +187,7 @@ impl Walk {
             is_base: side.is_base,
             other: real_paths(side.other),
             extra: Tree::default(),
-            is_lenient: true,
+            is_tolerant: side.is_base,
             parsed: BTreeMap::new(),
             ignore_files: BTreeMap::new(),
             paths: 0,
@@ -142,9 +195,14 @@ impl Walk {
         }
     }
 
-    /// Ends the plan, unless the error is in the base.
+    /// Prepares to read the side from its start.
+    pub(super) fn restart(&mut self) {
+        (self.extra, self.paths) = (Tree::default(), 0);
+    }
+
+    /// Ends the plan, unless the walk is tolerant.
     pub(super) fn fail(&mut self, error: CliError) -> Result<(), CliError> {
-        if !self.is_base {
+        if !self.is_tolerant {
             return Err(error);
         }
         let help = error.help.map(|help| format!("; {help}")).unwrap_or_default();
@@ -162,11 +220,11 @@ impl Walk {
     }
 
     /// The files among `starts`, and those in its folders.
-    pub(super) fn list(&mut self, starts: &[PathBuf]) -> Result<Vec<File>, CliError> {
+    pub(super) fn list(&mut self, starts: &[PathBuf], hidden: Hidden) -> Result<Vec<File>, CliError> {
         let mut files = Vec::new();
         // Links and kustomizations can lead to a path several times, or in a circle.
         let mut visited = BTreeSet::new();
-        for start in starts {
+        for (number, start) in starts.iter().enumerate() {
             let start = kustomize::folder_of(start).unwrap_or_else(|| start.clone());
             if start == Path::new("-") || !(start.is_file() || start.is_dir()) {
                 files.push(File { real: start.clone(), path: start, scope: Rc::default(), is_named: true });
@@ -185,10 +243,18 @@ impl Walk {
                     Ok(real) if real.is_file() => {
                         files.push(File { is_named: path == start, path, real, scope });
                     }
-                    Ok(real) if real.is_dir() => match self.folder(&path, Scope::clone(&scope)) {
-                        Ok(inner) => pending.extend(inner.into_iter().rev()),
-                        Err(error) => self.fail_at(&scope, &real, error)?,
-                    },
+                    Ok(real) if real.is_dir() => {
+                        let mut own = Scope::clone(&scope);
+                        if own.unit.is_none() && (is_chart(&real) || kustomize::file_in(&real).is_some()) {
+                            let inner = Path::new(&number.to_string())
+                                .join(path.strip_prefix(&start).unwrap_or(&path));
+                            own.unit = Some(Rc::new(Unit { path: path.clone(), real: real.clone(), inner }));
+                        }
+                        match self.folder(&path, own, hidden) {
+                            Ok(inner) => pending.extend(inner.into_iter().rev()),
+                            Err(error) => self.fail_at(&scope, &real, error)?,
+                        }
+                    }
                     // Reading a pipe or a device might never end.
                     Ok(real) => {
                         let error = CliError::usage(path.display().to_string(), "it is not a regular file");
@@ -201,7 +267,12 @@ impl Walk {
     }
 
     /// The paths that count in a folder, each with its scope.
-    fn folder(&mut self, path: &Path, mut scope: Scope) -> Result<Vec<(PathBuf, Rc<Scope>)>, CliError> {
+    fn folder(
+        &mut self,
+        path: &Path,
+        mut scope: Scope,
+        hidden: Hidden,
+    ) -> Result<Vec<(PathBuf, Rc<Scope>)>, CliError> {
         if let Some(kustomization) = Kustomization::read(path)? {
             let Kustomization { at, resources, remote, generated, edits, transformers } = kustomization;
             scope.key.0 = scope.key.0.take().or_else(|| edits.namespace.clone());
@@ -226,7 +297,7 @@ impl Walk {
             let scope = Rc::new(scope);
             return Ok(resources.into_iter().map(|resource| (resource, Rc::clone(&scope))).collect());
         }
-        if path.join("Chart.yaml").is_file() {
+        if is_chart(path) {
             let why = "it is a Helm chart with Tidemill objects".to_owned();
             scope.needs_build(path, why, "helm template", optional_text(&path.join("values.yaml"))?.into());
         }
@@ -244,7 +315,11 @@ impl Walk {
         let scope = Rc::new(scope);
         let scope_of = |entry: &Path| {
             let is_hidden = entry.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-            if self.is_lenient && is_hidden && scope.hidden.is_none() && entry.is_dir() && !entry.is_symlink()
+            if hidden == Hidden::MayBeStray
+                && is_hidden
+                && scope.hidden.is_none()
+                && entry.is_dir()
+                && !entry.is_symlink()
             {
                 Rc::new(Scope { hidden: entry.canonicalize().ok(), ..Scope::clone(&scope) })
             } else {
@@ -257,7 +332,7 @@ impl Walk {
     fn is_wanted(&self, entry: &Path) -> bool {
         let name = entry.file_name().unwrap_or_default();
         if !name.as_encoded_bytes().starts_with(b".") {
-            return is_manifest(entry) || entry.is_dir();
+            return is_manifest(entry) || entry.is_dir() || (is_jsonnet(entry) && entry.is_file());
         }
         if !entry.is_dir() {
             // An editor's lock file is a hidden link that leads nowhere.
@@ -287,10 +362,7 @@ impl Walk {
         if !file.scope.edits.is_empty() {
             tree.retain(&|document| !document.is_local_config());
         }
-        if file.scope.hides(&file.real) {
-            tree.stray_errors = std::mem::take(&mut tree.unreadable);
-            tree.all_mut().for_each(|document| document.is_stray = true);
-        }
+        file.scope.mark_strays(&file.real, &mut tree);
         Ok(tree)
     }
 
@@ -304,8 +376,7 @@ impl Walk {
         let mut tree = Tree::default();
         tree.add(split(&name, &text), &text, file.is_named);
         if file.real.is_file() && self.is_ignored(&file.real)? {
-            tree.all_mut()
-                .for_each(|document| document.hidden = Some("A .sourceignore file hides it from Flux."));
+            tree.all_mut().for_each(|document| document.hidden = Some(IGNORED));
         } else if text.contains("+argocd:skip-file-rendering") {
             tree.all_mut().for_each(|document| document.hidden = Some("Its file tells Argo CD to skip it."));
         }
@@ -314,7 +385,7 @@ impl Walk {
     }
 
     /// The innermost `.sourceignore` with a matching line decides.
-    fn is_ignored(&mut self, real: &Path) -> Result<bool, CliError> {
+    pub(super) fn is_ignored(&mut self, real: &Path) -> Result<bool, CliError> {
         for folder in real.ancestors().skip(1) {
             if !self.ignore_files.contains_key(folder) {
                 let lines = optional_text(&folder.join(".sourceignore"))?;

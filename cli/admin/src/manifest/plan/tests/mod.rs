@@ -1,10 +1,13 @@
 //! Plans of small changes, from the text of the manifests to the findings.
 
+mod builds;
 mod declared;
 mod effects;
 mod files;
 mod protection;
 mod pruning;
+mod queues;
+mod third_state;
 mod warnings;
 
 use serde_json::{Value, json};

@@ -9,12 +9,12 @@ use crate::manifest::plan::{
     variables::Variables,
 };
 
-type Files<'a> = &'a [(&'a str, &'a str)];
+pub(super) type Files<'a> = &'a [(&'a str, &'a str)];
 
-const FILE: &str = "shop/orders.yaml";
+pub(super) const FILE: &str = "shop/orders.yaml";
 const NAMESPACE: &str = "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n";
 
-fn orders(metadata: &str, time: &str) -> String {
+pub(super) fn orders(metadata: &str, time: &str) -> String {
     format!(
         "apiVersion: tidemill.dev/v1alpha1\nkind: Topic\nmetadata: {{name: orders, namespace: shop, {metadata}}}\n\
          spec:\n  clusterRef: {{name: main, namespace: data}}\n  retention:\n    time: {time}\n"
@@ -25,14 +25,14 @@ fn annotated(annotation: &str) -> String {
     orders(&format!("annotations: {{{annotation}}}"), "7d")
 }
 
-fn flux(name: &str, spec: &str) -> String {
+pub(super) fn flux(name: &str, spec: &str) -> String {
     format!(
         "apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nmetadata: {{name: {name}, namespace: flux-system}}\n\
          spec: {{sourceRef: {{kind: GitRepository, name: flux-system}}, {spec}}}\n"
     )
 }
 
-fn shop(more: &str) -> String {
+pub(super) fn shop(more: &str) -> String {
     flux("shop", &format!("path: ./shop, prune: true, {more}"))
 }
 
@@ -46,7 +46,14 @@ fn check_with(variables: &Variables, base: Files<'_>, new: Files<'_>, expected: 
         for (path, text) in files {
             write(dir.path(), path, text);
         }
-        Tree::of(Side { paths: &[dir.path().to_owned()], other: &[], is_base, variables }).unwrap()
+        Tree::of(Side {
+            paths: &[dir.path().to_owned()],
+            other: &[],
+            is_base,
+            variables,
+            namespace: "default",
+        })
+        .unwrap()
     });
     let findings = compare(base, new, "default", None);
     assert_eq!(effects(&findings), expected, "{}", report::text(&findings));
@@ -178,9 +185,12 @@ fn a_user_needs_its_service_account() {
 
 #[test]
 fn the_patches_of_flux_apply() {
-    let shorter = "[{op: replace, path: /spec/retention/time, value: 1d}]";
+    let shorter = "- {op: replace, path: /spec/retention/time, value: 1d}";
     for (target, patch, expected) in [
         ("{kind: Topic, name: '(ord|pay).*'}", shorter, vec![RecordsDeleted]),
+        ("{name: '[a-o]r?ders|x'}", shorter, vec![RecordsDeleted]),
+        ("{name: 'order'}", shorter, vec![]),
+        ("{kind: Topic}", "- {op: replace, path: /spec/partitions, value: 64}", vec![KeysMove]),
         ("{kind: Deployment}", shorter, vec![]),
         ("{labelSelector: 'tier in (a, b)'}", shorter, vec![]),
         ("{labelSelector: '!tier'}", "{spec: {retention: {time: 1d}}}", vec![RecordsDeleted]),

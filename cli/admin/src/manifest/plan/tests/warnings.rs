@@ -126,7 +126,10 @@ fn a_destructive_edit_is_not_listed_as_safe() {
     let keep = |time: &str| [topic("data/a", json!({"retention": {"time": time}}))];
     let findings = plan(&keep("7d"), &keep("1d"));
     for document in [report::text(&findings), markdown::document(&findings)] {
-        assert!(document.contains("Updated objects") && !document.contains("Safe changes"), "{document}");
+        assert!(
+            document.matches("7d -> 1d").count() == 1 && !document.contains("Safe changes"),
+            "{document}"
+        );
     }
 }
 
@@ -138,7 +141,7 @@ fn an_unknown_key_names_the_command_of_its_role() {
 
 #[test]
 fn the_first_queue_of_a_topic_that_deletes_on_ack_deletes_what_it_skips() {
-    let jobs = topic("data/jobs", json!({"deleteOnAck": true}));
+    let jobs = topic("data/jobs", json!({"deleteOnAck": true, "retention": {"time": "Unlimited"}}));
     let queue = |id: &str, start: &str| {
         object("ConsumerGroup", id, json!({"mode": "Queue", "topics": ["jobs"], "startAt": start}))
     };

@@ -2,73 +2,105 @@
 //!
 //! A file that none of them applies is taken to be applied as it is, by something outside the manifests.
 
+mod folders;
+mod sources;
+
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     path::{Component, Path, PathBuf},
+    rc::Rc,
 };
 
 use serde_json::{Value, json};
 use tidemill_cli_common::error::CliError;
 
+use self::sources::Yield;
 use super::{
-    appliers::{self, Applier, Source, Tool},
+    appliers::{self, Applier, OWN_REPOSITORY, Source, Tool},
+    builds::Builds,
+    earlier::Earlier,
     finding::ObjectId,
     generators,
     tree::{Document, Opaque, Side, Tree, items},
     variables::{self, Substitution, Variables},
-    walk::{self, File, Walk},
+    walk::{self, File, Hidden, Scope, Walk},
 };
-use crate::manifest::{folders, read};
 
-/// The name that `flux bootstrap` gives to the repository with Flux's own manifests.
-const OWN_REPOSITORY: &str = "flux-system";
+/// The objects of a file that the user named, before any applier has edited them.
+struct Named {
+    real: PathBuf,
+    scope: Rc<Scope>,
+    tree: Tree,
+}
 
-struct Follower<'a> {
-    walk: Walk,
-    given: &'a Variables,
+impl Named {
+    fn is_hidden(&self) -> bool {
+        self.scope.hides(&self.real)
+    }
+}
+
+struct Follower<'a, 'b> {
+    side: Side<'a>,
+    walk: &'a mut Walk,
+    builds: &'a mut Builds<'b>,
+    /// Set for the third state.
+    earlier: Option<&'a Earlier<'a>>,
     /// The folders that may be the root of the repository, the most likely first.
     roots: Vec<PathBuf>,
-    /// The objects of the files that the user named, before any applier has edited them.
-    named: Vec<(PathBuf, Tree)>,
+    named: Vec<Named>,
     /// The objects of all appliers.
     applied: Tree,
     /// The files of all appliers.
     covered: BTreeSet<PathBuf>,
     seen: BTreeSet<ObjectId>,
+    /// The appliers that have their earlier spec in the third state, by their ids.
+    lagging: BTreeMap<ObjectId, &'a Document>,
     /// What the plan cannot evaluate of the appliers, each with its key and references to the objects that decide it too.
     unknown: Vec<(String, Opaque, Vec<Value>)>,
 }
 
-pub(super) fn read(side: Side<'_>) -> Result<Tree, CliError> {
-    let mut walk = Walk::new(side);
-    let starts: Vec<PathBuf> = side.paths.iter().flat_map(|list| folders::split(list)).collect();
+/// With `earlier`, the appliers that can lag behind the files have the spec and the variables of the base.
+pub(super) fn read(
+    side: Side<'_>,
+    walk: &mut Walk,
+    builds: &mut Builds<'_>,
+    earlier: Option<&Earlier<'_>>,
+) -> Result<Tree, CliError> {
+    walk.restart();
+    let starts: Vec<PathBuf> =
+        side.paths.iter().flat_map(|list| crate::manifest::folders::split(list)).collect();
     let (mut named, mut objects) = (Vec::new(), 0);
-    for file in walk.list(&starts)? {
+    for file in walk.list(&starts, Hidden::MayBeStray)?.into_iter().filter(|file| !file.is_jsonnet()) {
         let tree = walk.load(&file)?;
         objects += tree.documents.len() + tree.unreadable.len();
         walk::check_size(objects)?;
-        match file.scope.unbuilt.as_ref().filter(|_| !tree.is_empty()) {
-            Some(unbuilt) => walk.fail_at(&file.scope, &file.real, unbuilt.error())?,
-            None => named.push((file.real, tree)),
-        }
+        named.push(Named { real: file.real, scope: file.scope, tree });
     }
-    walk.is_lenient = false;
-    let roots = roots(&walk::real_paths(side.paths), &walk.other);
     let mut follower = Follower {
+        side,
         walk,
-        given: side.variables,
-        roots,
+        builds,
+        earlier,
+        roots: repositories(side),
         named,
         applied: Tree::default(),
         covered: BTreeSet::new(),
         seen: BTreeSet::new(),
+        lagging: BTreeMap::new(),
         unknown: Vec::new(),
     };
+    follower.build_folders(&|_, named| {
+        !named.scope.edits.is_empty() && appliers_of(&named.tree).next().is_some()
+    })?;
     follower.follow_all()?;
+    follower.build_folders(&|follower, named| !follower.covered.contains(&named.real))?;
+    follower.refuse_unbuilt()?;
     Ok(follower.finish())
 }
 
-fn roots(paths: &[PathBuf], other: &[PathBuf]) -> Vec<PathBuf> {
+/// The folders that may be the root of a side's repository, the most likely first.
+pub(super) fn repositories(side: Side<'_>) -> Vec<PathBuf> {
+    let (paths, other) = (walk::real_paths(side.paths), walk::real_paths(side.other));
     let repository =
         |path: &PathBuf| path.ancestors().find(|folder| walk::is_repository(folder)).map(Path::to_owned);
     // Two copies in one repository are each their own root.
@@ -83,33 +115,20 @@ fn appliers_of(tree: &Tree) -> impl Iterator<Item = &Document> {
     tree.related.iter().filter(|document| Applier::of(document).is_some())
 }
 
-/// The options with which files in an Application's folder override its source. Image updaters write the images there.
-fn source_overrides(folder: &Path, application: &str) -> Result<Vec<Value>, CliError> {
-    let mut found = Vec::new();
-    for name in [".argocd-source.yaml".to_owned(), format!(".argocd-source-{application}.yaml")] {
-        let text = walk::optional_text(&folder.join(name))?;
-        let mut options: Value = serde_saphyr::from_str(&text).unwrap_or_else(|_| text.as_str().into());
-        if let Some(kustomize) = options.get_mut("kustomize").and_then(Value::as_object_mut) {
-            kustomize.remove("images");
-        }
-        found.extend((!text.is_empty() && options != json!({"kustomize": {}})).then_some(options));
-    }
-    Ok(found)
-}
-
-impl Follower<'_> {
+impl Follower<'_, '_> {
     /// An applier can edit the appliers in its folder, so it comes before them.
     fn follow_all(&mut self) -> Result<(), CliError> {
         let mut found: Vec<(PathBuf, Document)> = Vec::new();
-        for (file, tree) in &self.named {
+        for Named { real: file, tree, .. } in &self.named {
             found.extend(appliers_of(tree).map(|document| (file.clone(), document.clone())));
         }
         let mut inner = BTreeSet::new();
         for (own, document) in &mut found {
-            Substitution { variables: self.given, is_complete: true }.apply(document);
+            Substitution { variables: self.side.variables, is_complete: true }.apply(document);
             let Some(applier) = Applier::of(document) else { continue };
             for source in applier.sources() {
-                let files = self.files(applier, &source)?.unwrap_or_default();
+                let Some(folder) = self.folder(applier, &source) else { continue };
+                let files = self.files(&source, &folder)?;
                 inner.extend(files.into_iter().map(|file| file.real).filter(|file| *file != *own));
             }
         }
@@ -119,6 +138,9 @@ impl Follower<'_> {
             while let Some(document) = pending.pop_front() {
                 pending.extend(self.follow(&document)?);
             }
+        }
+        for document in self.earlier.into_iter().flat_map(|earlier| &earlier.orphaning) {
+            self.follow(document)?;
         }
         Ok(())
     }
@@ -137,49 +159,26 @@ impl Follower<'_> {
         folders.find(|folder| folder.is_dir())
     }
 
-    fn files(&mut self, applier: Applier<'_>, source: &Source<'_>) -> Result<Option<Vec<File>>, CliError> {
-        let Some(folder) = self.folder(applier, source) else { return Ok(None) };
-        let mut files = self.walk.list(std::slice::from_ref(&folder))?;
-        files.retain(|file| source.selects(file, &folder));
-        Ok(Some(files))
+    fn files(&mut self, source: &Source<'_>, folder: &Path) -> Result<Vec<File>, CliError> {
+        let mut files = self.walk.list(&[folder.to_owned()], Hidden::Applied)?;
+        files.retain(|file| source.selects(file, folder));
+        Ok(files)
     }
 
     /// Adds the objects of an applier, and returns the appliers among them.
     fn follow(&mut self, document: &Document) -> Result<Vec<Document>, CliError> {
         let id = document.id();
+        let lagging = self.earlier.and_then(|earlier| earlier.applier(&id));
+        let is_outdated = lagging.is_some_and(|old| old.value != document.value);
+        let document = lagging.unwrap_or(document);
         let Some(applier) = Applier::of(document) else { return Ok(Vec::new()) };
         if !self.seen.insert(id.clone()) {
             return Ok(Vec::new());
         }
-        let (mut tree, mut unbuilt, mut is_remote) = (Tree::default(), Vec::new(), false);
-        let mut overrides = Vec::new();
-        for source in applier.sources() {
-            if let Some(folder) = self.folder(applier, &source).filter(|_| applier.tool == Tool::Argo) {
-                match source_overrides(&folder, &id.name) {
-                    Ok(found) => overrides.extend(found),
-                    Err(error) => self.walk.fail(error)?,
-                }
-            }
-            let files = self.files(applier, &source)?;
-            is_remote |= files.is_none() && source.may_hold_objects;
-            for file in files.unwrap_or_default() {
-                let mut part = self.walk.load(&file)?;
-                if !part.is_empty() && (source.needs_build || file.scope.unbuilt.is_some()) {
-                    let recipe: Vec<&Value> = file.scope.recipe.iter().map(|recipe| &**recipe).collect();
-                    let objects: Vec<&Value> = part.documents.iter().map(|object| &object.value).collect();
-                    let template =
-                        if part.unreadable.is_empty() { None } else { Some(read::content(&file.path)?.1) };
-                    unbuilt.push(json!([recipe, objects, template]));
-                    continue;
-                }
-                if let Err(why) = source.edits.apply(&mut part, true) {
-                    self.walk.fail(CliError::usage(&document.at, why))?;
-                }
-                self.covered.insert(file.real);
-                tree.append(part);
-                walk::check_size(self.applied.documents.len() + tree.documents.len() + tree.related.len())?;
-            }
-        }
+        self.lagging.extend(lagging.map(|old| (id.clone(), old)));
+        let errors = self.walk.extra.unreadable.len();
+        let mut found = self.read_sources(document, applier)?;
+        let mut tree = std::mem::take(&mut found.tree);
         if applier.tool == Tool::Flux {
             tree.retain(&|object| !object.is_local_config());
         }
@@ -187,57 +186,100 @@ impl Follower<'_> {
         let mut sources = Opaque::unread(&document.at, format!("a source of the variables of {id}"));
         (sources.matters, sources.hides_objects, sources.applier) = (uses_variables, false, Some(id.clone()));
         self.unknown.push((format!("variables of {id}"), sources, unread));
-        let files = self.named.iter().map(|(file, _)| file.as_path());
-        tree.related.extend(generators::applications(document, &self.roots, &files.collect::<Vec<_>>()));
+        let files: Vec<&Path> = self.named.iter().map(|named| named.real.as_path()).collect();
+        tree.related.extend(generators::applications(document, &self.roots, &files));
         for object in tree.all_mut() {
             (object.applier, object.is_replaced) = (Some(id.clone()), applier.replaces());
             if let Some(namespace) = applier.spec()["destination"]["namespace"].as_str() {
                 object.set_default_namespace(namespace);
             }
         }
-        let hides_objects = is_remote || !unbuilt.is_empty();
-        let (what, content) = if hides_objects {
-            let why = if is_remote { "are in no local folder" } else { "need a build" };
-            (format!("{id}, whose manifests {why},"), json!([appliers::essence(applier.spec()), unbuilt]))
-        } else {
-            (format!("the source, the destination or a build option of {id}"), applier.unfollowed_fields())
-        };
-        let content = json!([content, overrides]);
-        let matters = hides_objects || !tree.is_empty() || appliers_of(&tree).next().is_some();
-        let key = id.to_string();
-        let opaque =
-            Opaque { at: document.at.clone(), what, content, matters, hides_objects, applier: Some(id) };
-        self.unknown.push((key, opaque, vec![applier.source_ref().clone()]));
+        let is_broken = found.is_rejected
+            || found.is_remote
+            || !found.unbuilt.is_empty()
+            || !tree.unreadable.is_empty()
+            || self.walk.extra.unreadable.len() > errors;
+        match self.earlier {
+            // What does not build applies nothing, and what the plan cannot build has a finding if it changes.
+            Some(earlier) if is_broken => {
+                self.walk.extra.unreadable.truncate(errors);
+                tree = Tree::default();
+                earlier.keep(&id, &mut tree);
+            }
+            Some(earlier) if is_outdated && !applier.prunes_by_itself(found.has_files) => {
+                earlier.keep(&id, &mut tree);
+            }
+            Some(_) => {}
+            None => self.note_unknown(document, applier, &found, &tree),
+        }
         let inner = appliers_of(&tree).cloned().collect();
         self.applied.append(tree);
         Ok(inner)
     }
 
-    /// The object that a reference with a kind and a name leads to from a namespace.
-    fn find(&self, reference: &Value, namespace: &str) -> Option<&Document> {
-        let namespace = reference["namespace"].as_str().unwrap_or(namespace);
-        let trees = [&self.applied]
-            .into_iter()
-            .chain(self.named.iter().map(|(_, tree)| tree))
-            .chain([&self.walk.extra]);
-        trees.flat_map(|tree| &tree.related).find(|document| {
+    /// Notes what the plan cannot evaluate of an applier whose visible objects are `tree`.
+    fn note_unknown(&mut self, document: &Document, applier: Applier<'_>, found: &Yield, tree: &Tree) {
+        let (id, spec) = (document.id(), applier.spec());
+        let hides_objects = found.is_remote || !found.unbuilt.is_empty();
+        let (what, content) = if hides_objects {
+            let why = if found.is_remote { "are in no local folder" } else { "need a build" };
+            (format!("{id}, whose manifests {why},"), json!([appliers::essence(spec), found.unbuilt]))
+        } else {
+            (format!("the source, the destination or a build option of {id}"), applier.unfollowed_fields())
+        };
+        let mut references = vec![applier.source_ref().clone()];
+        if !found.unbuilt.is_empty() {
+            references.extend_from_slice(items(&spec["valuesFrom"]));
+        }
+        if found.has_unbuilt_variables && hides_objects {
+            references.extend_from_slice(items(&spec["postBuild"]["substituteFrom"]));
+        }
+        let content = json!([content, found.overrides]);
+        let matters = hides_objects || !tree.is_empty() || appliers_of(tree).next().is_some();
+        let at = document.at.clone();
+        let opaque = Opaque { at, what, content, matters, hides_objects, applier: Some(id.clone()) };
+        self.unknown.push((id.to_string(), opaque, references));
+        let mut jsonnet = Opaque::unread(&document.at, format!("the Jsonnet of {id}"));
+        (jsonnet.content, jsonnet.matters) = (json!(found.jsonnet), !found.jsonnet.is_empty());
+        jsonnet.applier = Some(id.clone());
+        self.unknown.push((format!("Jsonnet of {id}"), jsonnet, Vec::new()));
+    }
+
+    /// The object that a reference with a kind and a name leads to from an applier.
+    fn find(&self, reference: &Value, from: &ObjectId) -> Option<&Document> {
+        let namespace = reference["namespace"].as_str().unwrap_or(&from.namespace);
+        let is_meant = |document: &&Document| {
             let metadata = &document.value["metadata"];
             document.value["kind"] == reference["kind"]
                 && metadata["name"] == reference["name"]
                 && (namespace.is_empty() || metadata["namespace"].as_str().is_none_or(|own| own == namespace))
-        })
+        };
+        if let Some(earlier) = self.earlier {
+            let candidates = || earlier.base.related.iter().filter(is_meant);
+            let old = candidates().find(|old| old.applier.is_some()).or_else(|| candidates().next());
+            if let Some(old) = old.filter(|old| earlier.can_lag(from, old)) {
+                return Some(old);
+            }
+        }
+        let trees = [&self.applied]
+            .into_iter()
+            .chain(self.named.iter().map(|named| &named.tree))
+            .chain([&self.walk.extra]);
+        trees.flat_map(|tree| &tree.related).find(is_meant)
     }
 
     /// Returns the references to the sources of variables that cannot be read, and whether a Tidemill object has variables.
     fn substitute(&self, applier: Applier<'_>, id: &ObjectId, tree: &mut Tree) -> (Vec<Value>, bool) {
         let post_build = &applier.spec()["postBuild"];
-        if post_build.is_null() && self.given.is_empty() {
+        let earlier = self.earlier.filter(|earlier| earlier.applier(id).is_some());
+        let given = earlier.map_or(self.side.variables, |earlier| earlier.variables);
+        if post_build.is_null() && given.is_empty() {
             return (Vec::new(), false);
         }
         let mut variables = Variables::new();
         let mut unread = Vec::new();
         for reference in items(&post_build["substituteFrom"]) {
-            match self.find(reference, &id.namespace).filter(|_| reference["kind"] == "ConfigMap") {
+            match self.find(reference, id).filter(|_| reference["kind"] == "ConfigMap") {
                 Some(map) => variables.extend(variables::of_map(&map.value["data"])),
                 None => unread.push(reference.clone()),
             }
@@ -245,10 +287,10 @@ impl Follower<'_> {
         variables.extend(variables::of_map(&post_build["substitute"]));
         // The flags stand only for what cannot be read, or they would hide a change of the manifests.
         if post_build.is_null() || !unread.is_empty() {
-            variables = self.given.clone().into_iter().chain(variables).collect();
+            variables = given.clone().into_iter().chain(variables).collect();
         }
         let substitution =
-            Substitution { variables: &variables, is_complete: unread.is_empty() || !self.given.is_empty() };
+            Substitution { variables: &variables, is_complete: unread.is_empty() || !given.is_empty() };
         let mut is_used = false;
         for document in &mut tree.documents {
             is_used |= substitution.apply(document);
@@ -264,15 +306,16 @@ impl Follower<'_> {
         for (key, mut opaque, references) in std::mem::take(&mut self.unknown) {
             let Some(id) = opaque.applier.clone() else { continue };
             let referred = references.iter().map(|reference| {
-                let object =
-                    self.find(reference, &id.namespace).map_or(&Value::Null, |document| &document.value);
+                let object = self.find(reference, &id).map_or(&Value::Null, |document| &document.value);
                 json!([reference, appliers::essence(&object["spec"]), object["data"], object["stringData"]])
             });
             opaque.content = json!([opaque.content.take(), referred.collect::<Vec<_>>()]);
             tree.opaque.insert(key, opaque);
         }
-        let substitution = Substitution { variables: self.given, is_complete: true };
-        for (_, mut part) in self.named.into_iter().filter(|(file, _)| !self.covered.contains(file)) {
+        let substitution = Substitution { variables: self.side.variables, is_complete: true };
+        for Named { tree: mut part, .. } in
+            self.named.into_iter().filter(|named| !self.covered.contains(&named.real))
+        {
             for document in part.all_mut() {
                 substitution.apply(document);
             }
@@ -286,7 +329,10 @@ impl Follower<'_> {
             .retain(|document| unique.insert((document.at.clone(), document.value.to_string())));
         self.applied.documents.reverse();
         tree.append(self.applied);
-        tree.append(self.walk.extra);
+        tree.append(std::mem::take(&mut self.walk.extra));
+        if let Some(earlier) = self.earlier {
+            earlier.settle(&self.lagging, &mut tree);
+        }
         tree.unreadable.sort();
         tree.unreadable.dedup();
         tree

@@ -1,0 +1,105 @@
+//! Builds kustomizations and local Helm charts with the real programs.
+//!
+//! A pull request is untrusted, and both programs can read files and download. So they never see the repository. They get a
+//! temporary copy of the inputs that the plan has listed itself, and only if it understands every reference among those.
+
+pub(super) mod helm;
+mod inputs;
+pub(super) mod jsonnet;
+pub(super) mod kustomize;
+mod program;
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    rc::Rc,
+};
+
+use serde_json::Value;
+
+use self::program::Program;
+pub(super) use self::{inputs::Inputs, program::Programs};
+
+/// The objects of a build, each with the path of its file from the built folder.
+pub(super) type Built = Vec<(PathBuf, Value)>;
+
+/// Why a build has no result.
+#[derive(Clone, Debug)]
+pub(super) enum Failure {
+    /// The program has rejected the inputs, with this message.
+    Rejected(String),
+    /// The plan cannot or may not run the program, for this reason.
+    Impossible(String),
+}
+
+/// One build.
+pub(super) struct Job {
+    program: Program,
+    /// The program runs in the copy of the inputs' folder.
+    arguments: Vec<String>,
+    pub(super) inputs: Inputs,
+}
+
+/// The files of a temporary copy by their paths in it, and the folder to build.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Layout {
+    files: BTreeMap<PathBuf, Rc<[u8]>>,
+    folder: PathBuf,
+}
+
+impl Job {
+    /// Whether both have the same result, wherever their repositories are.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.arguments == other.arguments && self.inputs.layout() == other.inputs.layout()
+    }
+}
+
+/// Runs each distinct job once, so what a commit leaves alone costs one build and has the same objects on both sides.
+pub(super) struct Builder {
+    programs: Programs,
+    results: BTreeMap<(Vec<String>, Layout), Result<Built, Failure>>,
+}
+
+impl Builder {
+    pub(super) fn new(programs: Programs) -> Self {
+        Self { programs, results: BTreeMap::new() }
+    }
+
+    pub(super) fn build(&mut self, job: &Job) -> Result<Built, Failure> {
+        if let Some(obstacle) = &job.inputs.obstacle {
+            return Err(Failure::Impossible(obstacle.clone()));
+        }
+        let entry = self.results.entry((job.arguments.clone(), job.inputs.layout()));
+        entry.or_insert_with_key(|(_, layout)| run(&self.programs, job, layout)).clone()
+    }
+}
+
+fn run(programs: &Programs, job: &Job, layout: &Layout) -> Result<Built, Failure> {
+    let command = programs.find(job.program)?;
+    let no_copy = |error: io::Error| Failure::Impossible(format!("its files cannot be copied: {error}"));
+    let copy = tempfile::tempdir().map_err(no_copy)?;
+    let root = copy.path().canonicalize().map_err(no_copy)?.join("copy");
+    write(&root, layout).map_err(no_copy)?;
+    let text = match command.run(&job.arguments, &root.join(&layout.folder), copy.path()) {
+        Err(Failure::Rejected(message)) => {
+            return Err(Failure::Rejected(message.replace(&format!("{}/", root.display()), "")));
+        }
+        other => other?,
+    };
+    match job.program {
+        Program::Kustomize => kustomize::objects(&text),
+        Program::Helm => helm::objects(&text),
+    }
+    .map_err(|why| Failure::Rejected(format!("its output cannot be read: {why}")))
+}
+
+fn write(root: &Path, layout: &Layout) -> io::Result<()> {
+    fs::create_dir_all(root.join(&layout.folder))?;
+    for (path, content) in &layout.files {
+        let path = root.join(path);
+        fs::create_dir_all(path.parent().unwrap_or(root))?;
+        fs::write(path, content)?;
+    }
+    Ok(())
+}
