@@ -165,7 +165,7 @@ spec:
                 default: Retain
                 description: |-
                   What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the
-                  group has no members.
+                  group has no members, and with `storage` also the topic, which can be restored for 72 hours.
                 enum:
                 - Retain
                 - Delete
@@ -467,6 +467,18 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a valid date and time, such as 2026-01-31T00:00:00Z
                   rule: "!self.matches('^[0-9]') || self.matches('^[0-9]{4}-((0[1-9]|1[0-2])-(0[1-9]|[12][0-9])|(0[13-9]|1[0-2])-30|(0[13578]|1[02])-31)T([01][0-9]|2[0-3])(:?[0-5][0-9](:?([0-5][0-9]|60)([.][0-9]{1,9})?)?)?[Z+-]')"
+              storage:
+                description: |-
+                  Makes the queue create the topic with its name, which keeps each message until it is settled. It excludes `topics`, and has no
+                  effect while a Topic manages that topic. For the modes Queue and FifoQueue only.
+                properties:
+                  partitions:
+                    description: Number of partitions. Defaults to 1. A topic that has more keeps them.
+                    format: int32
+                    maximum: 100000
+                    minimum: 1
+                    type: integer
+                type: object
               topics:
                 description: |-
                   Topics that the group reads, by their names in the Cluster. A queue without topics reads the topic with the group's name, and
@@ -524,6 +536,14 @@ spec:
               message: a queue cannot read a topic whose name starts with two underscores
               optionalOldSelf: true
               rule: "(self.mode == 'Stream' || !has(self.topics) || !self.topics.exists(t, (t.startsWith('__') && !t.startsWith('__debezium')))) || oldSelf.hasValue() && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
+            - fieldPath: .storage
+              message: storage requires mode Queue or FifoQueue
+              optionalOldSelf: true
+              rule: "(!has(self.storage) || self.mode != 'Stream') || oldSelf.hasValue() && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode)) && (has(self.storage) ? has(oldSelf.value().storage) && self.storage == oldSelf.value().storage : !has(oldSelf.value().storage))"
+            - fieldPath: .storage
+              message: storage and topics are mutually exclusive
+              optionalOldSelf: true
+              rule: "(!has(self.storage) || !has(self.topics) || size(self.topics) == 0) || oldSelf.hasValue() && (has(self.storage) ? has(oldSelf.value().storage) && self.storage == oldSelf.value().storage : !has(oldSelf.value().storage)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
             - fieldPath: .delivery.deadLetterTopic
               message: must not be a topic that the group reads
               optionalOldSelf: true

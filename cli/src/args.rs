@@ -151,7 +151,7 @@ pub(crate) struct CompletionArgs {
 pub(crate) enum ClientCommand {
     /// Create or update topics, groups, queues, exchanges, mirrors and users from manifests.
     Apply(manifest::ApplyArgs),
-    /// Export objects as manifests with -o yaml, or show which manifests manage them.
+    /// Export objects as manifests with --export, or show which manifests manage them.
     Get(manifest::GetArgs),
     /// Show the owner, configuration and state of a topic, consumer group, exchange or mirror.
     #[command(hide = true)]

@@ -11,7 +11,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("broker", "--name broker-0 --meta meta-0:7450 --memory-bytes 2GiB"),
     ("plan", "-f manifests/ --base ../main/manifests/ -o markdown"),
     ("apply", "-f topics.yaml"),
-    ("get", "topic orders -o yaml"),
+    ("get", "topics --export=demo"),
     ("delete", "-f topics.yaml"),
     ("diff", "-f manifests/"),
     ("topic create", "orders --partitions 8 --retention 7d"),

@@ -40,6 +40,7 @@ mod placement;
 mod platforms;
 mod programs;
 mod purges;
+mod queue_storage;
 mod quorum;
 mod refusals;
 mod rehearsal;

@@ -19,7 +19,7 @@ use super::{
     read::{self, Manifest},
     read_only, schemas, take_over,
     topics::{self, Done},
-    users, warnings,
+    unbound_keys, users, warnings,
 };
 use crate::{confirm::Confirm, newly_stopped::StoppedBefore};
 
@@ -46,6 +46,7 @@ pub(super) async fn apply(
     let plans = topics::plans(manifests, &seen, false);
     warnings::of_patterns(manifests);
     Box::pin(warnings::of_topics(client, &plans, &seen)).await;
+    Box::pin(warnings::of_queues(client, manifests, &plans)).await?;
     let mut group_plans = groups::Plans::default();
     if let Some(confirm) = confirm.filter(|confirm| !dry_run && confirm.is_needed()) {
         let mut lines = topics::irreversible(&plans, &seen);
@@ -78,6 +79,7 @@ pub(super) async fn apply(
         Box::pin(take_over::apply(client, &done)).await?;
     }
     stopped.warn_of_new(client).await;
+    Box::pin(unbound_keys::warn(client, manifests)).await?;
     print(&done, dry_run, form)?;
     note_paused(&done);
     refusals(&done, dry_run)

@@ -31,10 +31,13 @@ fn ignored(raw: &Value) -> Vec<String> {
         .collect()
 }
 
-/// The defaults of the Cluster that a Topic names, when that stands in the manifests too.
+/// The defaults of the Cluster that a Topic or ConsumerGroup names, when that stands in the manifests too.
 pub(super) fn defaults<'a>(manifests: &'a [Manifest], of: &Manifest) -> Option<&'a TopicDefaults> {
-    let Object::Topic(topic) = &of.object else { return None };
-    let reference = &topic.spec.cluster_ref;
+    let reference = match &of.object {
+        Object::Topic(topic) => &topic.spec.cluster_ref,
+        Object::Group(group) => &group.spec.cluster_ref,
+        _ => return None,
+    };
     let namespace = reference.namespace.as_deref().unwrap_or(&of.namespace);
     manifests.iter().find_map(|m| match &m.object {
         Object::Cluster(c, _) if m.name == reference.name && m.namespace == namespace => {

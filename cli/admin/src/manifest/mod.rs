@@ -10,6 +10,7 @@ mod diff;
 mod documents;
 mod duplicates;
 mod exchanges;
+mod export;
 mod folders;
 mod foreign;
 mod get;
@@ -20,12 +21,14 @@ mod normalise;
 mod observe;
 pub mod plan;
 mod policies;
+mod queue_checks;
 mod read;
 mod read_only;
 pub(crate) mod schemas;
 mod show;
 mod take_over;
 mod topics;
+mod unbound_keys;
 mod users;
 mod warnings;
 mod watch;
@@ -92,6 +95,10 @@ pub struct GetArgs {
     /// Keep running, and print each object again when it changes.
     #[arg(long, short)]
     watch: bool,
+    /// Print YAML documents without status, which kubectl and kustomize accept. They refer to the Cluster with this name.
+    /// [default: none]
+    #[arg(long, value_name = "CLUSTER", num_args = 0..=1, require_equals = true, default_missing_value = "default", conflicts_with = "watch")]
+    export: Option<String>,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
@@ -167,7 +174,14 @@ pub fn diff(global: &Global, args: DiffArgs) -> Result<(), CliError> {
 /// `tidemill get`.
 pub fn get(global: &Global, args: GetArgs) -> Result<(), CliError> {
     let (selector, names) = kind::parse(&args.kind, args.names)?;
+    if args.export.is_some() && !matches!(args.output, Output::Table | Output::Yaml) {
+        return Err(CliError::usage("--export", "it prints only YAML").help("remove -o"));
+    }
     connect::run(global, |client| async move {
+        if let Some(cluster) = &args.export {
+            let (_, _, rows) = get::listing(&client, selector, &names, &args.namespace, Output::Yaml).await?;
+            return export::print(selector.kind, rows, cluster);
+        }
         if args.watch {
             return watch::watch(&client, selector, &names, &args.namespace, args.output).await;
         }

@@ -1,10 +1,11 @@
 //! What the cluster has of the topics that manifests name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use tidemill_cli_common::{connect::failed, error::CliError};
-use tidemill_client::{Client, v1};
+use tidemill_client::{Client, ClientError, ErrorCode, v1};
 use tidemill_crd::{plan::TopicObserved, wire};
+use tidemill_types::TopicName;
 
 /// Names of one question.
 const NAMES: usize = 1_000;
@@ -20,10 +21,27 @@ pub(super) struct Observed {
 
 /// The named topics.
 pub(super) async fn named(client: &Client, names: Vec<String>) -> Result<Observed, CliError> {
+    list(client, &names).await.map_err(|e| failed(&e))
+}
+
+/// The named topics, for a command that also works without a grant on them. `None` if it lacks one.
+pub(super) async fn visible(
+    client: &Client,
+    names: impl Iterator<Item = String>,
+) -> Result<Option<Observed>, CliError> {
+    let is_valid = |name: &String| TopicName::new(name).is_ok() && !TopicName::is_internal_name(name);
+    let names: BTreeSet<String> = names.filter(is_valid).collect();
+    match list(client, &Vec::from_iter(names)).await {
+        Err(e) if e.code == Some(ErrorCode::PermissionDenied) => Ok(None),
+        listed => listed.map(Some).map_err(|e| failed(&e)),
+    }
+}
+
+async fn list(client: &Client, names: &[String]) -> Result<Observed, ClientError> {
     let mut out = Observed::default();
     for some in names.chunks(NAMES) {
         let request = v1::ListTopicsRequest { names: some.to_vec(), ..v1::ListTopicsRequest::default() };
-        out.add(client.control().list_topics(request).await.map_err(|e| failed(&e))?);
+        out.add(client.control().list_topics(request).await?);
     }
     Ok(out)
 }

@@ -2,11 +2,18 @@
 
 use std::collections::HashMap;
 
+use tidemill_cli_common::error::CliError;
 use tidemill_client::Client;
-use tidemill_crd::plan::TopicPlan;
+use tidemill_crd::{
+    group::GroupMode,
+    plan::{TopicPlan, new_storage_config},
+};
+use tidemill_topic_config::predict;
+use tidemill_types::TopicConfig;
 
 use super::{
-    observe::Observed,
+    observe::{self, Observed},
+    queue_checks::{self, Problem},
     read::{Manifest, Object},
     topics,
 };
@@ -36,6 +43,42 @@ pub(super) fn of_patterns(manifests: &[Manifest]) {
             m.warn(types.get(binding.source.as_str()).and_then(|kind| no_effect::of_binding(&binding, kind)));
         }
     }
+}
+
+/// Checks each queue against its topics, as they are once `plans` and the queues' `storage` are applied.
+pub(super) async fn of_queues(
+    client: &Client,
+    manifests: &[Manifest],
+    plans: &[(&Manifest, TopicPlan)],
+) -> Result<(), CliError> {
+    let queues = || {
+        manifests.iter().filter_map(|m| match &m.object {
+            Object::Group(group) if group.spec.mode != GroupMode::Stream && !group.spec.paused => {
+                Some((m, &**group))
+            }
+            _ => None,
+        })
+    };
+    let names = queues().flat_map(|(_, queue)| queue_checks::topics(queue)).map(str::to_owned);
+    let Some(seen) = observe::visible(client, names).await? else { return Ok(()) };
+    let (defaults, mut configs) = (predict(TopicConfig::default(), &seen.defaults()), HashMap::new());
+    for (_, queue) in queues().filter(|(_, queue)| queue.spec.storage.is_some()) {
+        configs.insert(
+            queue.group_name().to_owned(),
+            predict(defaults.clone(), &new_storage_config(queue, None)),
+        );
+    }
+    for (name, topic) in seen.topics.iter().filter(|(_, topic)| topic.tombstone.is_none()) {
+        configs.insert(name.clone(), predict(TopicConfig::default(), &topic.config));
+    }
+    for spec in plans.iter().filter_map(|(_, plan)| topics::planned_spec(plan)) {
+        configs.insert(spec.name, predict(defaults.clone(), &spec.config));
+    }
+    for (m, queue) in queues().filter(|(m, _)| !m.unmanaged_export) {
+        let problems = queue_checks::problems(queue, &|name| configs.get(name).cloned(), "does not exist");
+        m.warn(problems.into_iter().map(|(Problem::Missing(why) | Problem::Unsuitable(why))| why));
+    }
+    Ok(())
 }
 
 /// Checks the settings of the topics that are about to be created or changed.

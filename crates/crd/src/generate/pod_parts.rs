@@ -1,6 +1,6 @@
 //! The schemas of the parts of a pod template, derived from Kubernetes' own types.
 
-use k8s_openapi::api::core::v1::{Affinity, Container, EnvVar, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Volume, VolumeMount};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
@@ -36,13 +36,14 @@ pub(super) fn schemas() -> [(&'static str, Map<String, Value>); 5] {
     settings.inline_subschemas = true;
     let mut generator = settings.into_generator();
     [
-        ("affinity", generator.subschema_for::<Affinity>()),
+        // Only the operator checks it. Its four copies would take 30 kB of the 256 KiB that a client-side apply allows.
+        ("affinity", schemars::json_schema!({"type": "object"})),
         ("env[]", generator.subschema_for::<EnvVar>()),
         ("volumes[]", generator.subschema_for::<Volume>()),
         ("volumeMounts[]", generator.subschema_for::<VolumeMount>()),
         ("sidecars[]", generator.subschema_for::<Container>()),
     ]
-    .map(|(path, schema)| (path, compact("", schema.as_value()).as_object().cloned().unwrap_or_default()))
+    .map(|(path, schema)| (path, compact(path, schema.as_value()).as_object().cloned().unwrap_or_default()))
 }
 
 /// The schema of the field `name` with bounds, and without descriptions.
@@ -50,7 +51,7 @@ fn compact(name: &str, schema: &Value) -> Value {
     match (schema["type"].as_str(), name) {
         // A quantity can also be a fraction, which `x-kubernetes-int-or-string` would refuse.
         (None, _) => json!({"x-kubernetes-preserve-unknown-fields": true}),
-        (Some("object"), _) if LEGACY_VOLUMES.contains(&name) => {
+        (Some("object"), _) if name == "affinity" || LEGACY_VOLUMES.contains(&name) => {
             json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
         }
         // The template of an ephemeral volume's claim.
@@ -62,7 +63,6 @@ fn compact(name: &str, schema: &Value) -> Value {
         (Some("array"), _) => {
             json!({"type": "array", "maxItems": MAX_ITEMS, "items": compact("", &schema["items"])})
         }
-        (Some("integer"), "weight") => json!({"type": "integer", "minimum": 1, "maximum": 100}),
         (Some("integer"), "containerPort") => json!({"type": "integer", "minimum": 1, "maximum": 65_535}),
         (Some("integer"), _) => json!({"type": "integer", "minimum": 0, "maximum": u32::MAX}),
         (Some("string"), "operator") => {

@@ -77,6 +77,10 @@ pub struct ConsumerGroupSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 249))))]
     pub topics: Vec<String>,
+    /// Makes the queue create the topic with its name, which keeps each message until it is settled. It excludes `topics`, and has no
+    /// effect while a Topic manages that topic. For the modes Queue and FifoQueue only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<QueueStorage>,
     /// How records are delivered. Stream assigns each partition to one member. Queue leases each message to any worker. FifoQueue does
     /// the same, in order for each key. Immutable.
     #[serde(default)]
@@ -122,12 +126,31 @@ pub struct ConsumerGroupSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
     /// What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the
-    /// group has no members.
+    /// group has no members, and with `storage` also the topic, which can be restored for 72 hours.
     #[serde(default)]
     pub deletion_policy: GroupDeletionPolicy,
     /// If true, the operator stops reconciling this ConsumerGroup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+}
+
+/// The topic that a queue creates for itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", default)]
+pub struct QueueStorage {
+    /// Number of partitions. Defaults to 1. A topic that has more keeps them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 100_000)))]
+    pub partitions: Option<i32>,
+}
+
+impl QueueStorage {
+    /// `partitions` or its default.
+    #[must_use]
+    pub fn partition_count(self) -> u32 {
+        self.partitions.map_or(1, i32::unsigned_abs)
+    }
 }
 
 /// How records are handed out.
@@ -321,5 +344,17 @@ impl ConsumerGroup {
     pub fn group_name(&self) -> &str {
         let object = self.metadata.name.as_deref().unwrap_or_default();
         self.spec.group_name.as_deref().unwrap_or(object)
+    }
+
+    /// The topic with its name, if it is a queue that reads that one.
+    #[must_use]
+    pub fn own_topic(&self) -> Option<&str> {
+        (self.spec.topics.is_empty() && self.spec.mode != GroupMode::Stream).then(|| self.group_name())
+    }
+
+    /// `spec.delivery.deadLetterTopic`.
+    #[must_use]
+    pub fn dead_letter_topic(&self) -> Option<&str> {
+        self.spec.delivery.as_ref()?.dead_letter_topic.as_deref()
     }
 }

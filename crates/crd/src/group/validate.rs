@@ -59,6 +59,17 @@ pub fn validate(group: &ConsumerGroup, old: Option<&ConsumerGroup>) -> Vec<Viola
         "spec.limits",
         "limits requires mode Stream; the depth of a queue is a metric",
     );
+    if let Some(storage) = s.storage {
+        check(!stream, "spec.storage", "storage requires mode Queue or FifoQueue");
+        check(s.topics.is_empty(), "spec.storage", "storage and topics are mutually exclusive");
+        let name = group.group_name();
+        let is_topic_name = TopicName::new(name).is_ok() && !TopicName::is_internal_name(name);
+        check(is_topic_name, "spec.storage", "requires a queue name that is valid for a topic");
+        let is_in_range = storage.partitions.is_none_or(|count| (1..=100_000).contains(&count));
+        check(is_in_range, "spec.storage.partitions", "must be between 1 and 100000");
+        let is_other = group.dead_letter_topic() != Some(name);
+        check(is_other, "spec.delivery.deadLetterTopic", "must not be a topic that the group reads");
+    }
     if let Some(retention) = &s.offsets_retention {
         let field = "spec.offsetsRetention";
         check(

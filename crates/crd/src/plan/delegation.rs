@@ -9,11 +9,7 @@ use tidemill_types::{
 };
 
 use super::ClusterGate;
-use crate::{
-    Cluster, ConsumerGroup, Exchange, Schema, Topic,
-    binding::BindingSpec,
-    group::{GroupMode, Overflow},
-};
+use crate::{Cluster, ConsumerGroup, Exchange, Schema, Topic, binding::BindingSpec, group::Overflow};
 
 /// A permission on a named resource.
 pub type Need<'a> = (Permission, ResourceKind, &'a str);
@@ -85,8 +81,8 @@ impl ConsumerGroup {
     #[must_use]
     pub fn needs(&self) -> Vec<Need<'_>> {
         let spec = &self.spec;
-        let own_topic = (spec.topics.is_empty() && spec.mode != GroupMode::Stream).then(|| self.group_name());
-        let read = spec.topics.iter().map(String::as_str).chain(own_topic);
+        let read = spec.topics.iter().map(String::as_str).chain(self.own_topic());
+        let stored = spec.storage.map(|_| self.group_name());
         let dead_letters = spec.delivery.iter().filter_map(|delivery| delivery.dead_letter_topic.as_deref());
         let exchanges = spec.delivery.iter().filter_map(|delivery| delivery.dead_letter_exchange.as_deref());
         let exchanges = exchanges.map(|exchange| match exchange {
@@ -106,7 +102,7 @@ impl ConsumerGroup {
             .chain(exchanges)
             .chain(sources(&spec.bindings))
             .chain(written.map(|topic| (Permission::Write, ResourceKind::Topic, topic)))
-            .chain(limited.map(|topic| (Permission::Manage, ResourceKind::Topic, topic)))
+            .chain(limited.chain(stored).map(|topic| (Permission::Manage, ResourceKind::Topic, topic)))
             .collect()
     }
 }
@@ -187,6 +183,7 @@ mod tests {
             (json!({"bindings": [{"exchange": "payroll"}]}), Some("read:exchange:payroll")),
             (json!({"bindings": own, "topics": ["shared"]}), Some("write:topic:shared")),
             (json!({"delivery": {"deadLetterExchange": "payroll"}}), Some("write:exchange:payroll")),
+            (json!({"storage": {}}), None),
             (json!({"delivery": {"deadLetterExchange": ""}}), Some("write:topic:*")),
             (
                 json!({"delivery": {"overflow": "RejectPublish"}, "topics": ["shared"]}),

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_types::{Assignor, StartAt, group::offsets_retention_limit, units::format_millis};
 
-use super::{Claim, ClusterGate};
+use super::{
+    Claim, ClusterGate,
+    storage::{self, QueueTopics, StorageAction},
+};
 use crate::{
     ConditionChange, ConsumerGroup, Outcome, Reason, Verdict,
     group::{
@@ -102,6 +105,8 @@ pub struct GroupObserved {
     pub group: Option<GroupSeen>,
     /// More records behind than the object allows, steadily; `None`: no limit, or not known.
     pub behind: Option<bool>,
+    /// The topics of a queue. Without them, the plan leaves its `storage` out.
+    pub topics: Option<QueueTopics>,
 }
 
 /// The object.
@@ -120,6 +125,8 @@ pub struct GroupObject<'a> {
 /// One thing to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupAction {
+    /// Change the topic of a queue with `storage`.
+    Storage(StorageAction),
     /// Claim and configure it.
     Declare {
         /// How it shall be.
@@ -237,6 +244,12 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
         return plan;
     }
     reset_once(&mut plan, object, &wish, group);
+    let absent = seen.topics.as_ref().and_then(|topics| topics.first_missing(object.group));
+    if let Some(topics) = &seen.topics
+        && let Err(verdict) = storage::plan(&mut plan, object.group, topics)
+    {
+        return GroupPlan::of(verdict);
+    }
     plan.conditions.push(match (spec.limits.and_then(|l| l.max_lag), seen.behind) {
         (Some(max), Some(behind)) => lag_condition(max, behind),
         _ => ConditionChange::absent("LagWithinLimit"),
@@ -250,7 +263,10 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
                 format!("topic {first}{others} does not exist: the group will read it once it is created");
             ConditionChange::new("TopicsFound", false, "TopicMissing", why)
         }
-        _ => ConditionChange::absent("TopicsFound"),
+        _ => match absent {
+            Some(why) => ConditionChange::new("TopicsFound", false, "TopicMissing", why),
+            None => ConditionChange::absent("TopicsFound"),
+        },
     });
     plan
 }
@@ -428,5 +444,7 @@ fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     }
     let mut plan = GroupPlan::new(Outcome::Working, "Deleting", format!("group {name} is being deleted"));
     plan.actions.push(GroupAction::Remove { name, uid });
+    let deletion = seen.topics.as_ref().and_then(|topics| storage::deletion(object.group, topics));
+    plan.actions.extend(deletion.map(GroupAction::Storage));
     plan
 }

@@ -22,6 +22,7 @@ mod policies;
 mod refusal;
 mod schema;
 mod schema_refs;
+mod storage;
 mod topic;
 
 pub use bindings::{BindingsPlan, inherit_bindings, plan_bindings};
@@ -46,6 +47,7 @@ pub use schema::{
     schema_request, schema_verdict,
 };
 pub use schema_refs::{FindSchema, ResolvedReferences, confirm_reference, resolve_references};
+pub use storage::{QueueTopics, StorageAction, new_storage_config, topics_to_observe};
 pub use topic::{
     Claim, Tombstone, TopicAction, TopicObject, TopicObserved, TopicPlan, TopicSeen, plan_topic,
 };

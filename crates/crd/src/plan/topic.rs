@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use tidemill_types::{
-    hold::RESTORE_HOLD, mirror::MIRROR_STATE, protection::TOPIC_KEY, rebuild::RESTORE_SETTINGS,
+    hold::RESTORE_HOLD,
+    mirror::{MIRROR_KEYS, MIRROR_STATE},
+    protection::TOPIC_KEY,
+    rebuild::RESTORE_SETTINGS,
 };
 
 use super::{ClusterGate, difference::differences, is_former};
@@ -55,8 +58,16 @@ impl TopicSeen {
         self.claim.as_ref().or_else(|| self.tombstone.as_ref()?.former.as_ref())
     }
 
+    /// The settings with which a spec leaves it as it is, in a cluster with these `defaults`.
+    pub(crate) fn own_settings(&self, defaults: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut config = self.config.clone();
+        config
+            .retain(|key, value| defaults.get(key) != Some(&*value) && !MIRROR_KEYS.contains(&key.as_str()));
+        config
+    }
+
     /// Whether a mirror copies it and has not promoted it.
-    fn is_mirror_topic(&self) -> bool {
+    pub(super) fn is_mirror_topic(&self) -> bool {
         self.tombstone.is_none() && self.config.get(MIRROR_STATE).is_some_and(|state| !state.is_empty())
     }
 }
@@ -311,6 +322,12 @@ fn of_existing(
             }
             None => {
                 let mut plan = apply(object, wish, "Adopting", format!("topic {name} is being adopted"));
+                // It matches. The quorum would disagree where only one side names a default, as an export does.
+                if let Some(TopicAction::Apply { adoption: sent @ Adoption::IfMatches, .. }) =
+                    plan.actions.first_mut()
+                {
+                    *sent = Adoption::Take;
+                }
                 plan.differences = differences;
                 return plan;
             }

@@ -65,6 +65,12 @@ pub fn queue_counts(queue: &v1::Queue) -> Option<QueueSeen> {
     })
 }
 
+/// Whether one of `queues` reads the topic with the name of the queue `name`, apart from that queue.
+#[must_use]
+pub fn is_topic_shared(name: &str, queues: &[v1::Queue]) -> bool {
+    queues.iter().any(|queue| queue.name != name && queue.topics.iter().any(|topic| topic == name))
+}
+
 /// A claim.
 #[must_use]
 pub fn claim_of(c: &v1::GroupClaim) -> Claim {

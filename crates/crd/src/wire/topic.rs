@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_proto::v1::{self, topic_result::Outcome as Answer};
-use tidemill_types::{Subcode, mirror::MIRROR_KEYS};
+use tidemill_types::Subcode;
 
 use crate::{
     plan::{Claim, ClusterGate, Refusal, Tombstone, TopicAction, TopicObserved, TopicSeen},
@@ -90,15 +90,28 @@ pub fn undelete(
     defaults: &BTreeMap<String, String>,
     claim: Claim,
 ) -> v1::TopicWish {
-    let mut config = topic.config.clone();
-    config.retain(|key, value| defaults.get(key) != Some(&*value) && !MIRROR_KEYS.contains(&key.as_str()));
     v1::TopicWish {
         name: name.to_owned(),
         partitions: topic.partitions,
-        config: config.into_iter().collect(),
+        config: topic.own_settings(defaults).into_iter().collect(),
         claim: Some(v1::TopicClaim { uid: claim.uid, owner: claim.owner }),
         adoption: v1::Adoption::Take.into(),
     }
+}
+
+/// The request that gives a queue's own topic these settings, and undeletes it if necessary. The topic stays unclaimed.
+#[must_use]
+pub fn reinstate(name: String, partitions: u32, config: BTreeMap<String, String>) -> v1::ApplyTopicsRequest {
+    let (config, adoption) = (config.into_iter().collect(), v1::Adoption::Take.into());
+    let topics = vec![v1::TopicWish { name, partitions, config, claim: None, adoption }];
+    v1::ApplyTopicsRequest { topics, dry_run: false, wait_ms: 0 }
+}
+
+/// The request that deletes a topic, unless an object claims it or it is a queue's own.
+#[must_use]
+pub fn delete_unclaimed(name: String, purge_after_ms: i64) -> v1::DeleteTopicsRequest {
+    let topics = vec![v1::TopicDeletion { name, purge_after_ms, ..v1::TopicDeletion::default() }];
+    v1::DeleteTopicsRequest { topics, dry_run: false }
 }
 
 fn refusal(e: &v1::Error) -> Refusal {
@@ -156,7 +169,7 @@ pub fn is_protected(result: &v1::DeletionResult) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_types::ErrorCode;
+    use tidemill_types::{ErrorCode, mirror::MIRROR_KEYS};
 
     use super::*;
     use crate::{Outcome, plan::refused};

@@ -65,7 +65,7 @@ fn examples_are_what_the_types_say() {
     for (folder, kinds) in [
         ("quickstart", 3),
         ("production", 1),
-        ("queue", 4),
+        ("queue", 2),
         ("exchanges", 9),
         ("mirroring", 5),
         ("schemas", 4),

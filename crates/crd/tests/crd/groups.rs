@@ -36,7 +36,7 @@ fn group(name: &str, spec: Value) -> ConsumerGroup {
 }
 
 fn observed(group: Option<GroupSeen>) -> GroupObserved {
-    GroupObserved { gate: ClusterGate::Open, group, behind: None }
+    GroupObserved { gate: ClusterGate::Open, group, behind: None, topics: None }
 }
 
 fn object<'a>(group: &'a ConsumerGroup, uid: &'a str) -> GroupObject<'a> {
@@ -104,6 +104,7 @@ impl World {
                     *self.resets.entry(id.clone()).or_default() += 1;
                 }
             }
+            GroupAction::Storage(_) => unreachable!("no topics are observed"),
             GroupAction::Release { uid, .. } => {
                 let r = Release { group: name(), uid: uid.clone(), delete: false };
                 self.c.release(&r).answer.unwrap();

@@ -11,3 +11,4 @@ mod mirrors;
 mod mistakes;
 mod plan;
 mod schemas;
+mod storage;

@@ -7,6 +7,7 @@ mod calls;
 mod finalize;
 mod observe;
 mod pass;
+mod storage;
 
 use std::{
     collections::{HashMap, HashSet},

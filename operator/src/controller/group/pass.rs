@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kube::{Resource, runtime::events::EventType};
-use tidemill_client::{ClientError, Groups, ResetTo};
+use tidemill_client::{Groups, ResetTo};
 use tidemill_crd::{
     Cluster, ConsumerGroup, ConsumerGroupStatus, Outcome, Reason, Verdict,
     plan::{
@@ -14,12 +14,7 @@ use tidemill_crd::{
 };
 use tidemill_types::StartAt;
 
-use super::{
-    Shared,
-    calls::{Failed, GroupCalls},
-    observe::observe,
-    remember,
-};
+use super::{Shared, calls::Failed, observe::observe, remember, storage};
 use crate::{
     controller::{
         Failure, bindings,
@@ -45,9 +40,11 @@ pub(super) async fn apply(
     let object = GroupObject { group, uid: &claim.uid, owner: &claim.owner, deleted: false };
     let (cluster, gate) = shared.parents.lookup(group, &group.needs());
     let Some(cluster) = cluster.filter(|_| gate == ClusterGate::Open) else {
-        return Ok(plan_group(object, &GroupObserved { gate, group: None, behind: None }).verdict);
+        return Ok(
+            plan_group(object, &GroupObserved { gate, group: None, behind: None, topics: None }).verdict
+        );
     };
-    let condition = Box::pin(storage(group, shared, &cluster)).await?;
+    let condition = Box::pin(storage_limits(group, shared, &cluster)).await?;
     let Looked { plan, seen } = Box::pin(work(object, shared, &cluster, report)).await?;
     report.conditions.extend(plan.conditions);
     report.conditions.extend(condition);
@@ -65,7 +62,7 @@ pub(super) async fn apply(
 }
 
 /// Stores the limits that apply to a queue, and returns its condition.
-async fn storage(
+async fn storage_limits(
     group: &ConsumerGroup,
     shared: &Shared,
     cluster: &Cluster,
@@ -100,9 +97,9 @@ async fn work(
     cluster: &Cluster,
     report: &mut Report<ConsumerGroupStatus>,
 ) -> Result<Looked, Verdict> {
-    let observed = |group, behind| GroupObserved { gate: ClusterGate::Open, group, behind };
+    let observed = |group, behind, topics| GroupObserved { gate: ClusterGate::Open, group, behind, topics };
     // Nobody is asked for what cannot be.
-    let blind = plan_group(object, &observed(None, None));
+    let blind = plan_group(object, &observed(None, None, None));
     if matches!(blind.verdict.outcome, Outcome::Paused | Outcome::Rejected) {
         return Ok(Looked { plan: blind, seen: None });
     }
@@ -122,13 +119,15 @@ async fn work(
         let lag = seen.as_ref().and_then(|seen| seen.lag);
         let max_lag = object.group.spec.limits.and_then(|limits| limits.max_lag);
         let behind = remember(shared, object.group, |memory, now_ms| memory.look(now_ms, lag, max_lag));
-        let plan = plan_group(object, &observed(seen.clone(), behind));
+        let topics =
+            Box::pin(storage::observe(object.group, &shared.context, cluster)).await.map_err(verdict_of)?;
+        let plan = plan_group(object, &observed(seen.clone(), behind, Some(topics)));
         let actions = plan.actions.clone();
         last = Some(Looked { plan, seen: Some(seen.unwrap_or_default()) });
         if actions.is_empty() {
             break;
         }
-        if let Err(failed) = act(object, shared, &calls, actions).await {
+        if let Err(failed) = Box::pin(act(object, shared, cluster, actions)).await {
             let verdict = verdict_of(failed);
             return Ok(match last {
                 Some(l) => Looked { plan: GroupPlan { verdict, actions: Vec::new(), ..l.plan }, ..l },
@@ -151,14 +150,15 @@ pub(in crate::controller) fn verdict_of(failed: Failed) -> Verdict {
     }
 }
 
-async fn act(
+pub(super) async fn act(
     object: GroupObject<'_>,
     shared: &Shared,
-    calls: &GroupCalls,
+    cluster: &Cluster,
     actions: Vec<GroupAction>,
 ) -> Result<(), Failed> {
     for action in actions {
         let name = match &action {
+            GroupAction::Storage(_) => "ChangeQueueStorage",
             GroupAction::Declare { .. } => "DeclareGroup",
             GroupAction::Reset { .. } => "ResetGroup",
             GroupAction::Release { .. } => "ReleaseGroup",
@@ -170,7 +170,7 @@ async fn act(
             }
             _ => None,
         };
-        let changed = calls.run(|groups| carry_out(groups, action)).await?;
+        let changed = Box::pin(carry_out(action, shared, cluster)).await?;
         if !changed {
             continue;
         }
@@ -184,10 +184,15 @@ async fn act(
 }
 
 /// Carries one action out; answers whether anything changed.
-pub(super) async fn carry_out(groups: Groups, action: GroupAction) -> Result<bool, ClientError> {
+async fn carry_out(action: GroupAction, shared: &Shared, cluster: &Cluster) -> Result<bool, Failed> {
+    let calls = shared.context.connection(cluster).groups;
     match action {
+        GroupAction::Storage(action) => {
+            storage::carry_out(action, &shared.context, cluster).await.map(|()| true)
+        }
         GroupAction::Declare { wish, claim, from_uid } => {
-            groups.declare(wire::group::declare(&wish, &claim, from_uid)).await.map(|r| r.changed)
+            let request = wire::group::declare(&wish, &claim, from_uid);
+            calls.run(|groups| async move { groups.declare(request).await }).await.map(|r| r.changed)
         }
         GroupAction::Reset { name, topics, id, shown, to, evict } => {
             let topics: Vec<String> = topics.into_iter().collect();
@@ -196,16 +201,26 @@ pub(super) async fn carry_out(groups: Groups, action: GroupAction) -> Result<boo
                 StartAt::Latest => ResetTo::Latest,
                 StartAt::Timestamp(ms) => ResetTo::Timestamp(ms),
             };
-            groups.reset_once(&name, &topics, &to, (&id, &shown), evict).await.map(|r| r.executed)
+            let reset = |groups: Groups| async move {
+                groups.reset_once(&name, &topics, &to, (&id, &shown), evict).await
+            };
+            calls.run(reset).await.map(|r| r.executed)
         }
-        GroupAction::Release { name, uid } => groups.release(&name, &uid, false).await.map(|_| true),
-        GroupAction::Remove { name, uid } => match groups.release(&name, &uid, true).await {
-            // The protection of another object keeps the queue, and the deletion of a namespace must not wait for it.
-            Err(error) if error.subcode() == Some(tidemill_client::Subcode::DELETION_PROTECTED) => {
-                tracing::warn!(queue = name, %error, "a deleted ConsumerGroup leaves its queue behind");
-                groups.release(&name, &uid, false).await.map(|_| true)
-            }
-            removed => removed.map(|_| true),
-        },
+        GroupAction::Release { name, uid } => {
+            calls.run(|groups| async move { groups.release(&name, &uid, false).await }).await.map(|_| true)
+        }
+        GroupAction::Remove { name, uid } => {
+            let remove = |groups: Groups| async move {
+                match groups.release(&name, &uid, true).await {
+                    // The protection of another object keeps the queue, and the deletion of a namespace must not wait for it.
+                    Err(error) if error.subcode() == Some(tidemill_client::Subcode::DELETION_PROTECTED) => {
+                        tracing::warn!(queue = name, %error, "a deleted ConsumerGroup leaves its queue behind");
+                        groups.release(&name, &uid, false).await
+                    }
+                    removed => removed,
+                }
+            };
+            calls.run(remove).await.map(|_| true)
+        }
     }
 }

@@ -40,10 +40,13 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
     let done = |why: &str| Verdict::new(Outcome::Done, "Deleted", why);
     match planned.actions.into_iter().next().map(wire::topic::request) {
         Some(Request::Delete(deletion)) => {
+            let queues = queue_objects(topic, shared).await?;
+            // One commit can then replace a queue's Topic with `storage`. The sweep frees the claim.
+            if queues.iter().any(|queue| queue.spec.storage.is_some()) {
+                return Ok(done("the topic is kept as the storage of its queue"));
+            }
             let mut response = batches.delete(deletion.clone()).await;
-            if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue)
-                && !has_queue_object(topic, shared).await?
-            {
+            if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue) && queues.is_empty() {
                 // A deleted ConsumerGroup leaves its claim behind, which tells its queue from one that was never declared.
                 response = batches.delete(v1::TopicDeletion { protect_queue: None, ..deletion }).await;
             }
@@ -70,12 +73,12 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
     }
 }
 
-/// Whether the Topic's namespace has a ConsumerGroup for the queue of the same name, and that object is not being deleted.
-async fn has_queue_object(topic: &Topic, shared: &Shared) -> Result<bool, PassError> {
+/// The ConsumerGroups in the Topic's namespace for the queue of the same name, without those that are being deleted.
+async fn queue_objects(topic: &Topic, shared: &Shared) -> Result<Vec<ConsumerGroup>, PassError> {
     let api: Api<ConsumerGroup> =
         Api::namespaced(shared.context.client.clone(), &topic.namespace().unwrap_or_default());
     let groups = api.list(&ListParams::default()).await.map_err(PassError::kube("list ConsumerGroups"))?;
-    Ok(groups.iter().any(|group| keeps_queue(group, topic)))
+    Ok(groups.into_iter().filter(|group| keeps_queue(group, topic)).collect())
 }
 
 fn keeps_queue(group: &ConsumerGroup, topic: &Topic) -> bool {

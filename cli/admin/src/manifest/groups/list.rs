@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::{connect::failed, error::CliError, output, table};
 use tidemill_client::{Client, ClientError, v1};
-use tidemill_crd::{group::current_queue_state, wire};
+use tidemill_crd::{group::current_queue_state, plan::TopicSeen, wire};
 
 use super::{
-    AT_ONCE, observe,
+    AT_ONCE,
     show::{self, Shown},
 };
-use crate::manifest::{kind::Selector, show::not_found};
+use crate::manifest::{kind::Selector, observe, show::not_found};
 
 /// The groups and queues that are named, or all.
 pub(super) async fn listed(
@@ -64,7 +64,7 @@ async fn shown(
         let groups = groups.clone();
         let queues = client.queues();
         async move {
-            let mut shown = observe(&groups, &s.name, true).await?;
+            let mut shown = super::observe(&groups, &s.name, true).await?;
             if let Some(queue) = shown.as_mut().map(|shown| &mut shown.seen).filter(|seen| seen.is_queue) {
                 // A queue whose counts are unavailable is still listed, with an unknown state and lag.
                 let counts = queues.describe(&s.name).await.ok().as_ref().and_then(wire::group::queue_counts);
@@ -87,7 +87,18 @@ pub(in crate::manifest) async fn listing(
     names: &[String],
     namespace: &str,
 ) -> Result<table::Listing, CliError> {
-    let rows = shown(client, selector, names, namespace).await?.iter().map(show::row).collect();
+    let mut all = shown(client, selector, names, namespace).await?;
+    let own_topic = |shown: &Shown| {
+        let queue = shown.seen.config.as_ref()?;
+        (shown.seen.is_queue && queue.topics.is_empty()).then(|| queue.name.clone())
+    };
+    if let Some(seen) = observe::visible(client, all.iter().filter_map(own_topic)).await? {
+        for shown in &mut all {
+            let topic = own_topic(shown).and_then(|name| seen.topics.get(&name)).map(wire::topic::seen);
+            shown.storage = topic.filter(TopicSeen::is_queue_storage).map(|topic| topic.partitions);
+        }
+    }
+    let rows = all.iter().map(show::row).collect();
     Ok((
         &["NAME", "READY", "REASON", "STATE", "MEMBERS", "LAG"],
         &["GROUP", "CLAIMED-BY", "ASSIGNMENT", "TOPICS"],

@@ -5,6 +5,7 @@ mod dry_run;
 mod list;
 mod queue;
 mod show;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ use tidemill_crd::{
 use tidemill_types::{GroupName, StartAt, exchange::Destination};
 
 pub(super) use self::list::{describe, listing};
-use self::show::Shown;
+use self::{show::Shown, storage::Declared};
 use super::{
     bindings,
     kind::Kind,
@@ -56,7 +57,7 @@ async fn observe(groups: &Groups, name: &str, as_exported: bool) -> Result<Optio
         let topics = topics.map(str::to_owned).collect();
         described.declaration.get_or_insert(v1::GroupDeclaration { topics, ..Default::default() });
     }
-    Ok(Some(Shown { seen: wire::group::seen(&described, config.as_ref()), described }))
+    Ok(Some(Shown { seen: wire::group::seen(&described, config.as_ref()), described, storage: None }))
 }
 
 fn groups_of(manifests: &[Manifest]) -> Vec<(&Manifest, &ConsumerGroup)> {
@@ -71,16 +72,19 @@ pub(super) fn names(manifests: &[Manifest]) -> BTreeSet<&str> {
 }
 
 async fn planned(
-    groups: &Groups,
-    m: &Manifest,
-    group: &ConsumerGroup,
+    client: &Client,
+    (m, group): (&Manifest, &ConsumerGroup),
+    all: &Declared<'_>,
     deleted: bool,
-) -> Result<(GroupPlan, bool), ClientError> {
-    let seen = observe(groups, group.group_name(), m.unmanaged_export).await?.map(|s| s.seen);
+) -> Result<(GroupPlan, bool), CliError> {
+    let shown = observe(&client.groups(), group.group_name(), m.unmanaged_export).await;
+    let seen = shown.map_err(|e| lookup_failed(&e, "manage:group"))?.map(|s| s.seen);
+    let topics = Box::pin(all.observe(client, (m, group), deleted)).await?;
     let declared = seen.as_ref().is_some_and(|s| s.config.is_some());
     let (uid, owner) = (m.uid(), m.owner());
     let object = GroupObject { group, uid: &uid, owner: &owner, deleted };
-    let plan = plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: seen, behind: None });
+    let plan =
+        plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: seen, behind: None, topics });
     Ok((plan, declared))
 }
 
@@ -93,10 +97,9 @@ pub(super) async fn preview<'a>(
     client: &Client,
     manifests: &'a [Manifest],
 ) -> Result<(Plans, Vec<String>), CliError> {
-    let groups = &client.groups();
+    let all = &Declared::new(manifests);
     let one = |(m, group): (&'a Manifest, &'a ConsumerGroup)| async move {
-        let (plan, declared) =
-            planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
+        let (plan, declared) = planned(client, (m, group), all, false).await?;
         let line = irreversible(client, &plan).await?;
         Ok::<_, CliError>((group.group_name().to_owned(), (plan, declared), line))
     };
@@ -133,19 +136,22 @@ pub(super) async fn apply<'a>(
     mut previewed: Plans,
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
-    let groups = client.groups();
-    let compacted = &dry_run::compacted_topics(manifests);
+    let (all, compacted) = (&Declared::new(manifests), &dry_run::compacted_topics(manifests));
     let one = |(m, group): (&'a Manifest, &'a ConsumerGroup)| {
-        let (groups, first_plan) = (groups.clone(), previewed.0.remove(group.group_name()));
-        async move { applied(&groups, m, group, first_plan, dry_run, compacted).await.map(|done| (m, done)) }
+        let first_plan = previewed.0.remove(group.group_name());
+        async move {
+            Box::pin(applied(client, (m, group), all, first_plan, dry_run, compacted))
+                .await
+                .map(|done| (m, done))
+        }
     };
     stream::iter(groups_of(manifests)).map(one).buffered(AT_ONCE).try_collect().await
 }
 
 async fn applied(
-    groups: &Groups,
-    m: &Manifest,
-    group: &ConsumerGroup,
+    client: &Client,
+    (m, group): (&Manifest, &ConsumerGroup),
+    all: &Declared<'_>,
     mut first_plan: Option<(GroupPlan, bool)>,
     dry_run: bool,
     compacted: &dry_run::Compacted<'_>,
@@ -154,7 +160,7 @@ async fn applied(
         return Ok(Done::Paused);
     }
     // The export of a group that was never configured has nothing to apply.
-    let spec = &group.spec;
+    let (groups, spec) = (&client.groups(), &group.spec);
     let bare = spec.topics.is_empty()
         && spec.assignment.is_none()
         && spec.start_at.is_none()
@@ -164,7 +170,7 @@ async fn applied(
     for round in 0..ROUNDS {
         let (plan, declared) = match first_plan.take() {
             Some(previewed) => previewed,
-            None => planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?,
+            None => planned(client, (m, group), all, false).await?,
         };
         let same = if declared { plan.differences.is_empty() && spec.reset.is_none() } else { bare };
         if m.unmanaged_export && same && done == Done::Unchanged && exists(groups, group).await? {
@@ -189,18 +195,19 @@ async fn applied(
                 m.warn(no_effect::of_deduplication(&settings, &settings, spec.mode == GroupMode::FifoQueue));
             }
             let result = match action {
-                action if !dry_run => carry_out(groups, action).await,
+                action if !dry_run => Box::pin(carry_out(client, action)).await,
                 // A new consumer group has no settings that the cluster could refuse.
                 GroupAction::Declare { wish, claim, from_uid }
                     if declared || wish.mode != GroupMode::Stream =>
                 {
                     let config = wire::group::declare(&wish, &claim, from_uid).config.unwrap_or_default();
-                    dry_run::check(groups, &wish.name, config, compacted).await
+                    dry_run::check(groups, &wish.name, config, compacted).await.map(|()| None)
                 }
-                _ => Ok(()),
+                _ => Ok(None),
             };
             match result {
-                Ok(()) => {}
+                Ok(None) => {}
+                Ok(Some(refusal)) => return Ok(refusal),
                 Err(e) if e.code.is_some_and(|c| !c.retryable() && c != ErrorCode::OutcomeUnknown) => {
                     return Ok(refused(&e));
                 }
@@ -226,8 +233,11 @@ fn refused(e: &ClientError) -> Done {
     Done::Refused(verdict.reason, verdict.message)
 }
 
-async fn carry_out(groups: &Groups, action: GroupAction) -> Result<(), ClientError> {
-    match action {
+/// Returns the refusal of a topic, which is no error of its request.
+async fn carry_out(client: &Client, action: GroupAction) -> Result<Option<Done>, ClientError> {
+    let groups = client.groups();
+    let done = match action {
+        GroupAction::Storage(action) => return storage::carry_out(client, action).await,
         GroupAction::Declare { wish, claim, from_uid } => {
             groups.declare(wire::group::declare(&wish, &claim, from_uid)).await.map(drop)
         }
@@ -242,7 +252,8 @@ async fn carry_out(groups: &Groups, action: GroupAction) -> Result<(), ClientErr
         }
         GroupAction::Release { name, uid } => groups.release(&name, &uid, false).await.map(drop),
         GroupAction::Remove { name, uid } => groups.release(&name, &uid, true).await.map(drop),
-    }
+    };
+    done.map(|()| None)
 }
 
 /// What stands in manifests, by their own policies; answers what was refused.
@@ -252,12 +263,11 @@ pub(super) async fn delete<'a>(
     deleted_topics: &BTreeSet<&str>,
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
-    let (groups, topics) = (client.groups(), super::topics::names(manifests));
+    let (all, topics) = (Declared::new(manifests), super::topics::names(manifests));
     let mut out = Vec::new();
     for (m, group) in groups_of(manifests) {
-        let (plan, _) =
-            planned(&groups, m, group, true).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
-        let Some(action) = plan.actions.into_iter().next() else {
+        let (plan, _) = planned(client, (m, group), &all, true).await?;
+        let Some(first) = plan.actions.first() else {
             if plan.verdict.outcome == Outcome::Done {
                 output::note(&format!("note: {}: {}", m.full_name(), plan.verdict.message));
             } else {
@@ -265,16 +275,14 @@ pub(super) async fn delete<'a>(
             }
             continue;
         };
-        let retained = matches!(action, GroupAction::Release { .. });
-        if !dry_run && let Err(e) = carry_out(&groups, action).await {
-            if e.code.is_some_and(|c| !c.retryable() && c != ErrorCode::OutcomeUnknown) {
-                out.push((m, refused(&e)));
-                continue;
-            }
-            return Err(failed(&e));
+        let retained = matches!(first, GroupAction::Release { .. });
+        let deletes_topic = plan.actions.iter().any(|action| matches!(action, GroupAction::Storage(_)));
+        if !dry_run && let Some(refusal) = Box::pin(first_refusal(client, plan.actions)).await? {
+            out.push((m, refusal));
+            continue;
         }
         let name = group.group_name();
-        let reads_own_name = group.spec.mode != GroupMode::Stream && group.spec.topics.is_empty();
+        let reads_own_name = group.own_topic().is_some();
         let names_topic = topics.iter().any(|topic| topic == name);
         let loses_topic = retained && reads_own_name && deleted_topics.contains(name);
         told(&m.full_name(), name, retained && !loses_topic, dry_run)?;
@@ -282,13 +290,26 @@ pub(super) async fn delete<'a>(
             output::note(&format!(
                 "warning: queue {name} is kept (deletionPolicy: Retain), but cannot be used without its topic; apply the manifests again to restore both, or run `tidemill queue delete {name}`"
             ));
-        } else if !retained && reads_own_name && !names_topic {
-            output::note(&format!(
-                "note: a ConsumerGroup deletes no topic, so a new queue {name} would read topic {name} again"
-            ));
+        } else if !retained && reads_own_name && !names_topic && !deletes_topic {
+            output::note(&format!("note: topic {name} is kept, so a new queue {name} would read it again"));
         }
     }
     Ok(out)
+}
+
+/// Carries actions out until one is refused.
+async fn first_refusal(client: &Client, actions: Vec<GroupAction>) -> Result<Option<Done>, CliError> {
+    for action in actions {
+        match carry_out(client, action).await {
+            Ok(None) => {}
+            Ok(refusal) => return Ok(refusal),
+            Err(e) if e.code.is_some_and(|c| !c.retryable() && c != ErrorCode::OutcomeUnknown) => {
+                return Ok(Some(refused(&e)));
+            }
+            Err(e) => return Err(failed(&e)),
+        }
+    }
+    Ok(None)
 }
 
 fn told(object: &str, group: &str, retained: bool, dry_run: bool) -> Result<(), CliError> {

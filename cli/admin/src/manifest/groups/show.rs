@@ -81,6 +81,9 @@ fn manifest(s: &Shown) -> Value {
     }
     let mut spec = s.seen.config.as_ref().map(spec).unwrap_or_default();
     spec.insert("clusterRef".to_owned(), crate::manifest::show::cluster_ref());
+    if let Some(partitions) = s.storage {
+        spec.insert("storage".to_owned(), json!({"partitions": partitions}));
+    }
     if object != name(s) {
         spec.insert("groupName".to_owned(), json!(name(s)));
     }
@@ -207,6 +210,8 @@ pub(super) fn text(s: &Shown) -> String {
 pub(super) struct Shown {
     pub(super) seen: GroupSeen,
     pub(super) described: v1::DescribeGroupResponse,
+    /// The partitions of a queue's own topic, if `storage` describes that.
+    pub(super) storage: Option<u32>,
 }
 
 /// Topics joined for people.

@@ -1,20 +1,21 @@
 //! An exchange drops the dead letters that it cannot route. This follows them through the bindings of the manifests.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_crd::{ConsumerGroup, Exchange, Topic, plan::Declares};
 use tidemill_routing::{DeadLetterRoute, RoutingTable};
-use tidemill_types::{
-    Version,
-    exchange::{BindingRecord, ExchangeConfig, ExchangeName, ExchangeRecord},
-    meta::RoutingEvent,
-};
+use tidemill_types::exchange::Destination;
 
 use super::{
     finding::{Effect, Findings},
     objects::Change,
     protection::{self, Protected},
+    readers::topics_of,
 };
+use crate::manifest::unbound_keys::{add_binding, add_exchange, dropped};
+
+/// The namespace and name of a Cluster.
+type ClusterKey<'a> = (&'a str, &'a str);
 
 /// The objects that declare exchanges or bindings.
 #[derive(Clone, Copy)]
@@ -32,18 +33,10 @@ fn side<K>(change: &Change<K>, is_new: bool) -> impl Iterator<Item = &K> {
 
 impl<'a> Routing<'a> {
     /// The routes of each Cluster.
-    fn tables(self, is_new: bool) -> BTreeMap<(&'a str, &'a str), RoutingTable> {
+    fn tables(self, is_new: bool) -> BTreeMap<ClusterKey<'a>, RoutingTable> {
         let mut tables = BTreeMap::<_, RoutingTable>::new();
         for exchange in side(self.exchanges, is_new) {
-            let Ok(name) = ExchangeName::new(exchange.exchange_name()) else { continue };
-            let alternate = exchange.spec.alternate.as_deref().and_then(|name| ExchangeName::new(name).ok());
-            let config =
-                ExchangeConfig { kind: exchange.spec.type_.kind(), alternate, ..ExchangeConfig::default() };
-            let record = ExchangeRecord { name, version: Version(1), config, claim: None, created_ms: 0 };
-            tables
-                .entry(exchange.cluster_key())
-                .or_default()
-                .apply(&RoutingEvent::Exchange(Arc::new(record)));
+            add_exchange(tables.entry(exchange.cluster_key()).or_default(), exchange);
         }
         let all = (side(self.groups, is_new).map(|object| (object.cluster_key(), object.desired_bindings())))
             .chain(side(self.topics, is_new).map(|object| (object.cluster_key(), object.desired_bindings())))
@@ -53,34 +46,112 @@ impl<'a> Routing<'a> {
         for (cluster, desired) in all {
             let Some((table, desired)) = tables.get_mut(&cluster).zip(desired) else { continue };
             for binding in desired.bindings {
-                table
-                    .apply(&RoutingEvent::Binding(BindingRecord { binding: Arc::new(binding), claim: None }));
+                add_binding(table, binding);
             }
         }
         tables
     }
 }
 
-/// The way of a queue's dead letters, if the manifests declare its exchange.
-fn route<'a>(queue: &'a ConsumerGroup, table: Option<&'a RoutingTable>) -> Option<DeadLetterRoute<'a>> {
-    let (delivery, table) = (queue.spec.delivery.as_ref()?, table?);
-    let exchange = delivery.dead_letter_exchange.as_deref().filter(|name| table.exchange(name).is_some())?;
-    let key = delivery.dead_letter_routing_key.as_deref();
-    Some(DeadLetterRoute { table, exchange, key, namespace: "", exists: &|_| true })
+/// The routes of each Cluster before and after the change.
+pub(super) struct Routes<'a> {
+    pub(super) routing: Routing<'a>,
+    tables: [BTreeMap<ClusterKey<'a>, RoutingTable>; 2],
+    /// The table of a Cluster without Exchanges, which still has the default exchange.
+    empty: RoutingTable,
 }
 
-pub(super) fn plan(routing: Routing<'_>, protected: &Protected<'_>, findings: &mut Findings) {
-    let (before, after) = (routing.tables(false), routing.tables(true));
-    for (id, item) in &routing.groups.new {
+impl<'a> Routes<'a> {
+    pub(super) fn new(routing: Routing<'a>) -> Self {
+        Self {
+            routing,
+            tables: [false, true].map(|is_new| routing.tables(is_new)),
+            empty: RoutingTable::default(),
+        }
+    }
+
+    /// The way of a queue's dead letters, if the manifests declare its exchange, or if it has a key for the default exchange.
+    fn of<'b>(
+        &'b self,
+        queue: &'a ConsumerGroup,
+        is_new: bool,
+        exists: &'b dyn Fn(&Destination) -> bool,
+    ) -> Option<DeadLetterRoute<'b>> {
+        let delivery = queue.spec.delivery.as_ref()?;
+        let table = self.tables[usize::from(is_new)].get(&queue.cluster_key()).unwrap_or(&self.empty);
+        let (exchange, key) =
+            (delivery.dead_letter_exchange.as_deref()?, delivery.dead_letter_routing_key.as_deref());
+        let is_known = if exchange.is_empty() { key.is_some() } else { table.exchange(exchange).is_some() };
+        let namespace = delivery.dead_letter_virtual_host.as_deref().unwrap_or_default();
+        is_known.then_some(DeadLetterRoute { table, exchange, key, namespace, exists })
+    }
+
+    /// A protected queue whose dead letters need a destination for which `is_removed` holds. Brokers refuse to delete that.
+    fn protected_sender(
+        &self,
+        cluster: ClusterKey<'_>,
+        protected: &Protected<'_>,
+        is_removed: &dyn Fn(&Destination) -> bool,
+        except: Option<&str>,
+    ) -> Option<String> {
+        let (groups, remains) = (self.routing.groups, |to: &Destination| !is_removed(to));
+        let needs_it = |queue: &'a ConsumerGroup, is_new| {
+            let routes = self.of(queue, is_new, &|_| true).zip(self.of(queue, is_new, &remains));
+            routes.is_some_and(|(with, without)| with.is_broken_by(&without))
+        };
+        // Only what holds on both sides is certain, because the objects of a commit are applied in any order.
+        let sender = groups.old.iter().find(|(id, old)| {
+            let new = groups.new.get(*id);
+            old.object.cluster_key() == cluster
+                && Some(old.object.group_name()) != except
+                && needs_it(&old.object, false)
+                && needs_it(&new.unwrap_or(*old).object, true)
+                && new.map_or(old.object.spec.deletion_protection == Some(true), |new| {
+                    protected.of_queue(old, new).is_some()
+                })
+        });
+        sender.map(|(id, _)| format!("the dead letters of {id}, which has deletion protection, need it"))
+    }
+
+    /// Why a removed queue is kept for the dead letters of another.
+    pub(super) fn keeps_queue(&self, queue: &ConsumerGroup, protected: &Protected<'_>) -> Option<String> {
+        let name = queue.group_name();
+        let is_removed = |to: &Destination| matches!(to, Destination::Queue(other) if other.as_str() == name);
+        self.protected_sender(queue.cluster_key(), protected, &is_removed, Some(name))
+    }
+
+    /// Why a removed topic is kept for the dead letters of a queue.
+    pub(super) fn keeps_topic(&self, topic: &Topic, protected: &Protected<'_>) -> Option<String> {
+        let (cluster, name) = (topic.cluster_key(), topic.topic_name());
+        let is_removed = |to: &Destination| match to {
+            Destination::Queue(queue) => side(self.routing.groups, false).any(|group| {
+                group.group_name() == queue.as_str()
+                    && group.cluster_key() == cluster
+                    && topics_of(group).first().is_some_and(|first| first == name)
+            }),
+            Destination::Topic(other) => other.as_str() == name,
+            Destination::Exchange(_) => false,
+        };
+        self.protected_sender(cluster, protected, &is_removed, None)
+    }
+}
+
+pub(super) fn plan(routes: &Routes<'_>, protected: &Protected<'_>, findings: &mut Findings) {
+    let groups = routes.routing.groups;
+    let queues: BTreeSet<_> =
+        side(groups, true).map(|group| (group.cluster_key(), group.group_name())).collect();
+    for (id, item) in &groups.new {
         let cluster = item.object.cluster_key();
-        let Some(new) = route(&item.object, after.get(&cluster)) else { continue };
+        let is_declared =
+            |to: &Destination| !matches!(to, Destination::Queue(_)) || queues.contains(&(cluster, to.name()));
+        let Some(new) = routes.of(&item.object, true, &is_declared) else { continue };
         let old =
-            routing.groups.old.get(id).and_then(|old| Some((old, route(&old.object, before.get(&cluster))?)));
-        let keys = new.key.map_or_else(|| "their own keys".to_owned(), |key| format!("the key {key}"));
-        let message = format!(
-            "exchange {} drops dead letters with {keys}, because no binding among the manifests routes them",
-            new.exchange
-        );
+            groups.old.get(id).and_then(|old| Some((old, routes.of(&old.object, false, &is_declared)?)));
+        let cause = match new.exchange {
+            "" => "no queue among the manifests has that name",
+            _ => "no binding among the manifests routes them",
+        };
+        let message = format!("{}, because {cause}", dropped(&new));
         match old {
             Some((old_item, old)) if old.is_broken_by(&new) => {
                 let (effect, message) = protection::deletion(protected.of_queue(old_item, item), message);

@@ -16,22 +16,24 @@ use tidemill_types::setting::sentence;
 use super::{
     adoption,
     clusters::Clusters,
+    dead_letters::Routes,
     exchanges::report_bindings,
     finding::{Effect, Findings},
     key_patterns,
-    objects::{Change, Item},
+    objects::Item,
     protection::{self, Protected},
+    queues,
     readers::topics_of,
     steps::{self, Step},
 };
 
 pub(super) fn plan(
-    change: &Change<ConsumerGroup>,
+    routes: &Routes<'_>,
     clusters: &Clusters,
     protected: &Protected<'_>,
     findings: &mut Findings,
 ) {
-    let mut created = Vec::new();
+    let (change, mut created) = (routes.routing.groups, Vec::new());
     let mut removed = BTreeMap::new();
     for step in steps::of(change, "group", clusters, findings) {
         match step {
@@ -42,7 +44,7 @@ pub(super) fn plan(
                 }
             }
             Step::Remove(old) => {
-                remove(old, protected.keeper_of(&old.object, change).as_deref(), findings);
+                remove(old, routes, clusters, protected, findings);
                 removed.insert(subscription(&old.object), old.object.group_name());
             }
         }
@@ -68,7 +70,7 @@ fn subscription(group: &ConsumerGroup) -> ((&str, &str), BTreeSet<String>) {
 fn run(group: &ConsumerGroup, gate: ClusterGate, stored: Option<GroupSeen>, deleted: bool) -> GroupPlan {
     let claim = steps::claim();
     let object = GroupObject { group, uid: &claim.uid, owner: &claim.owner, deleted };
-    plan_group(object, &GroupObserved { gate, group: stored, behind: None })
+    plan_group(object, &GroupObserved { gate, group: stored, behind: None, topics: None })
 }
 
 /// The group that exists once the object is applied.
@@ -78,7 +80,7 @@ pub(super) fn applied(group: &ConsumerGroup) -> GroupSeen {
         match action {
             GroupAction::Declare { wish: config, .. } => seen.config = Some(config),
             GroupAction::Reset { id, shown, .. } => seen.resets.push((id, shown)),
-            GroupAction::Release { .. } | GroupAction::Remove { .. } => {}
+            GroupAction::Storage(_) | GroupAction::Release { .. } | GroupAction::Remove { .. } => {}
         }
     }
     seen
@@ -165,7 +167,19 @@ fn report_losses(
     }
 }
 
-fn remove(old: &Item<ConsumerGroup>, keeper: Option<&str>, findings: &mut Findings) {
+fn remove(
+    old: &Item<ConsumerGroup>,
+    routes: &Routes<'_>,
+    clusters: &Clusters,
+    protected: &Protected<'_>,
+    findings: &mut Findings,
+) {
+    let keeper = || {
+        let topic = protected.keeper_of(&old.object, routes.routing.groups);
+        topic
+            .map(|topic| format!("{topic} has deletion protection"))
+            .or_else(|| routes.keeps_queue(&old.object, protected))
+    };
     let name = old.object.group_name();
     let plan = run(&old.object, ClusterGate::Open, Some(applied(&old.object)), true);
     let (effect, message) = match plan.actions.first() {
@@ -173,10 +187,9 @@ fn remove(old: &Item<ConsumerGroup>, keeper: Option<&str>, findings: &mut Findin
             Effect::GroupDeleted,
             format!("group {name} is deleted with its offsets, once it has no members"),
         ),
-        Some(GroupAction::Remove { .. }) if let Some(topic) = keeper => (
-            Effect::Advice,
-            format!("queue {name} is kept and no longer managed, because {topic} has deletion protection"),
-        ),
+        Some(GroupAction::Remove { .. }) if let Some(why) = keeper() => {
+            (Effect::Advice, format!("queue {name} is kept and no longer managed, because {why}"))
+        }
         Some(GroupAction::Remove { .. }) => (
             Effect::GroupDeleted,
             format!("queue {name} is deleted, and its waiting messages are not delivered"),
@@ -184,4 +197,7 @@ fn remove(old: &Item<ConsumerGroup>, keeper: Option<&str>, findings: &mut Findin
         _ => (Effect::Retained, format!("group {name} is kept with its progress, and no longer managed")),
     };
     findings.add(&old.origin, effect, message);
+    if effect == Effect::GroupDeleted {
+        queues::report_deleted_storage(old, routes.routing, clusters, findings);
+    }
 }

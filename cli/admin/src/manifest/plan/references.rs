@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_crd::{ConsumerGroup, Exchange, Schema, Topic, User, plan::Declares, topic::SchemaValidation};
+use tidemill_crd::{
+    ConsumerGroup, Exchange, Schema, Topic, User, group::GroupMode, plan::Declares, topic::SchemaValidation,
+};
 
 use super::{
     clusters::Clusters,
@@ -87,11 +89,14 @@ pub(super) fn to_exchanges(
     }
 }
 
-/// Reports the undeclared topics that a group begins to read, if the manifests declare other topics of its Cluster.
+/// Reports the undeclared topics that a stream group begins to read, if the manifests declare other topics of its Cluster.
 pub(super) fn to_topics(groups: &Change<ConsumerGroup>, topics: &Change<Topic>, findings: &mut Findings) {
-    let known = declared(topics);
+    let mut known = declared(topics);
+    let queues = groups.old.values().chain(groups.new.values()).map(|item| &item.object);
+    let stored = queues.filter(|queue| queue.spec.storage.is_some());
+    known.extend(stored.map(|queue| (queue.cluster_key(), queue.group_name().to_owned())));
     let with_topics: BTreeSet<ClusterKey<'_>> = known.iter().map(|(cluster, _)| *cluster).collect();
-    for (id, new) in &groups.new {
+    for (id, new) in groups.new.iter().filter(|(_, new)| new.object.spec.mode == GroupMode::Stream) {
         let cluster = new.object.cluster_key();
         for topic in new.object.spec.topics.iter().filter(|_| with_topics.contains(&cluster)) {
             let was_read = groups.old.get(id).is_some_and(|old| old.object.spec.topics.contains(topic));

@@ -11,6 +11,7 @@ use tidemill_crd::{
 use tidemill_topic_config::{Defaults, deletions, predict};
 use tidemill_types::{
     TopicConfig,
+    protection::DELETE_ON_ACK,
     setting::{Deletion, sentence},
     units::{Unit, format_millis},
 };
@@ -18,8 +19,9 @@ use tidemill_types::{
 use super::{
     adoption,
     clusters::Clusters,
+    dead_letters::Routes,
     finding::{Effect, Findings},
-    objects::{Change, Item},
+    objects::Item,
     outages,
     protection::{self, Protected},
     readers::Readers,
@@ -28,17 +30,16 @@ use super::{
 use crate::manifest::topics::planned_spec;
 
 pub(super) fn plan(
-    change: &Change<Topic>,
-    groups: &Change<ConsumerGroup>,
+    routes: &Routes<'_>,
     clusters: &Clusters,
     protected: &Protected<'_>,
     findings: &mut Findings,
 ) {
-    let readers = Readers::new(groups);
-    for step in steps::of(change, "topic", clusters, findings) {
+    let readers = Readers::new(routes.routing.groups);
+    for step in steps::of(routes.routing.topics, "topic", clusters, findings) {
         match step {
             Step::Apply { old, new } => apply(old, new, &readers, clusters, protected, findings),
-            Step::Remove(old) => remove(old, &readers, clusters, protected, findings),
+            Step::Remove(old) => remove(old, routes, &readers, clusters, protected, findings),
         }
     }
 }
@@ -76,7 +77,7 @@ fn claimed() -> v1::TopicState {
 }
 
 /// The topic that exists once the object is applied. `None` if the object is invalid.
-fn applied(topic: &Topic, cluster: Option<&Cluster>) -> Option<v1::TopicState> {
+pub(super) fn applied(topic: &Topic, cluster: Option<&Cluster>) -> Option<v1::TopicState> {
     let spec = planned_spec(&run(topic, cluster, ClusterGate::Open, None, false))?;
     let mut config = HashMap::from([
         ("cleanup.policy".to_owned(), "delete".to_owned()),
@@ -230,6 +231,7 @@ fn report_moved_keys(
 
 fn remove(
     old: &Item<Topic>,
+    routes: &Routes<'_>,
     readers: &Readers<'_>,
     clusters: &Clusters,
     protected: &Protected<'_>,
@@ -249,6 +251,21 @@ fn remove(
         findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, and no longer managed"));
         return;
     };
+    let has_storage = |queue: &Item<ConsumerGroup>| queue.object.spec.storage.is_some();
+    // Without `deleteOnAck`, nothing holds the deletion back until the queue's new spec is applied.
+    let is_own = applied(&old.object, cluster)
+        .is_some_and(|t| t.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true"));
+    let heir = readers.of(&old.object).find(|queue| {
+        let before = routes.routing.groups.old.get(&queue.origin.id);
+        has_storage(queue)
+            && queue.origin.id.namespace == old.origin.id.namespace
+            && before.is_some_and(|before| is_own || has_storage(before))
+    });
+    let keeper = heir.map(|queue| format!("it is the storage of {}", queue.origin.id));
+    if let Some(why) = keeper.or_else(|| routes.keeps_topic(&old.object, protected)) {
+        findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, because {why}"));
+        return;
+    }
     let message = match purge_after_ms.unsigned_abs() {
         _ if *if_empty => format!("topic {name} is deleted as soon as it has no records"),
         0 => format!("topic {name} is deleted, and its records are purged at once"),

@@ -78,6 +78,12 @@ fn queue(rules: &mut Rules<'_>) {
         ),
         "a queue cannot read a topic whose name starts with two underscores",
     );
+    for (rule, message) in [
+        ("self.mode != 'Stream'", "storage requires mode Queue or FifoQueue"),
+        ("!has(self.topics) || size(self.topics) == 0", "storage and topics are mutually exclusive"),
+    ] {
+        rules.across("spec", "storage", &format!("!has(self.storage) || {rule}"), message);
+    }
     for (field, min, max) in [
         ("leaseDuration", "1s", "12h"),
         ("backoff", "0s", "12h"),

@@ -37,6 +37,7 @@ pub(super) static GROUP: &[Row] = &[
     DELETION_POLICY,
     ("spec", "groupName mode", Immutable),
     ("spec", "offsetsRetention reset.id reset.requireEmpty reset.to", Rule(OffsetsReset)),
+    ("spec", "storage.partitions", Rule(KeysMove)),
     ("spec", "assignment.static", Rule(ClientsStop)),
     // Committed offsets stay as they are. The start of a topic's first queue has a rule of its own.
     ("spec", "assignment.strategy limits.maxLag startAt", Harmless),

@@ -116,8 +116,10 @@ fn apply(
     // A reset that waits for the members to leave still happens.
     let group = GroupSeen { members: 0, ..live.seen.clone() };
     let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
-    let plan =
-        plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: Some(group), behind: None });
+    let plan = plan_group(
+        object,
+        &GroupObserved { gate: ClusterGate::Open, group: Some(group), behind: None, topics: None },
+    );
     if plan.verdict.outcome == Outcome::Rejected {
         let message = format!("{}: {}", plan.verdict.reason, plan.verdict.message);
         seen.add(&new.origin, Effect::Rejected, Role::Separate(message));

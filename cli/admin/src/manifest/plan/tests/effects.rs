@@ -175,8 +175,12 @@ fn an_object_that_takes_something_over_is_not_safe() {
     check(&[renamed], &take("1s"), &[HandedOver]);
 
     let queue = |spec: Value| [object("ConsumerGroup", "data/g", spec)];
-    check(&[], &queue(json!({"mode": "Queue", "delivery": {"ttl": "1s"}})), &[Advice, Created]);
-    check(&[], &queue(json!({"mode": "Queue", "topics": ["t"]})), &[Created]);
+    check(
+        &[],
+        &queue(json!({"mode": "Queue", "storage": {}, "delivery": {"ttl": "1s"}})),
+        &[Advice, Created],
+    );
+    check(&[], &queue(json!({"mode": "Queue", "topics": ["t"]})), &[UnknownReference, Created]);
 }
 
 #[test]
