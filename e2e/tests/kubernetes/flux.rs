@@ -1,4 +1,4 @@
-//! Flux's source-controller and kustomize-controller, and a bucket from which they reconcile.
+//! Flux's controllers for sources, kustomize and Helm, and a bucket from which they reconcile.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -11,11 +11,17 @@ use tidemill_e2e::kube::{apply, condition, get, kubectl, until};
 use tidemill_e2e::request;
 
 const LIMIT: Duration = Duration::from_secs(300);
-const BUCKET: &str = "gitops";
+/// The name of the bucket, of its Bucket, and of the Kustomization that [`Flux::point`] creates.
+pub(crate) const BUCKET: &str = "gitops";
+pub(crate) const BUCKETS: &str = "buckets.source.toolkit.fluxcd.io";
+pub(crate) const CHARTS: &str = "helmcharts.source.toolkit.fluxcd.io";
+pub(crate) const KUSTOMIZATIONS: &str = "kustomizations.kustomize.toolkit.fluxcd.io";
+pub(crate) const RELEASES: &str = "helmreleases.helm.toolkit.fluxcd.io";
+const CONTROLLERS: [&str; 3] = ["source-controller", "kustomize-controller", "helm-controller"];
 /// The bucket's server takes changes of what is there from signed requests only, and believes any signature.
 const SIGNED: &str = "?Signature=test";
 
-/// The two controllers and a bucket.
+/// The controllers and a bucket.
 pub(crate) struct Flux {
     namespace: String,
     processes: Vec<Child>,
@@ -48,7 +54,7 @@ impl Flux {
             Ok(Some(()))
         })?;
         let storage = free()?;
-        for name in ["source-controller", "kustomize-controller"] {
+        for name in CONTROLLERS {
             let address = |port: u16| format!("127.0.0.1:{port}");
             let mut command = Command::new(tools.join(name));
             command
@@ -152,33 +158,45 @@ impl Flux {
 
     /// Asks for a reconciliation of both and waits for its verdict; answers its message.
     pub(crate) fn synced(&self, ns: &str, well: bool) -> Result<String> {
-        let mut revision = Value::Null;
-        for kind in ["buckets.source.toolkit.fluxcd.io", "kustomizations.kustomize.toolkit.fluxcd.io"] {
-            let token = uuid::Uuid::new_v4().to_string();
-            let annotation = format!("reconcile.fluxcd.io/requestedAt={token}");
-            kubectl(&["annotate", "--overwrite", "-n", ns, kind, BUCKET, &annotation])?.ok()?;
-            let bucket = kind.starts_with("buckets");
-            let object = until(&format!("{kind} to be {well}"), LIMIT, || {
-                let object = get(ns, kind, BUCKET)?.context("it is gone")?;
-                let handled = object["status"]["lastHandledReconcileAt"] == token.as_str();
-                let verdict = condition(&object, "Ready").context("no verdict yet")?;
-                let fits = if bucket || well { verdict.0 == "True" } else { verdict.0 == "False" };
-                let newest = bucket || object["status"]["lastAttemptedRevision"] == revision;
-                ensure!(handled && fits && newest, "{verdict:?}\n{}", self.logs());
-                Ok(Some(object))
-            })?;
-            if bucket {
-                revision = object["status"]["artifact"]["revision"].clone();
-            } else {
-                return Ok(condition(&object, "Ready").unwrap_or_default().2);
-            }
-        }
-        unreachable!("the second kind answers")
+        let is =
+            |object: &Value, status: &str| condition(object, "Ready").is_some_and(|ready| ready.0 == status);
+        let bucket = self.reconciled(ns, BUCKETS, BUCKET, &|bucket| is(bucket, "True"))?;
+        let fits = |object: &Value| {
+            is(object, if well { "True" } else { "False" })
+                && object["status"]["lastAttemptedRevision"] == bucket["status"]["artifact"]["revision"]
+        };
+        let object = self.reconciled(ns, KUSTOMIZATIONS, BUCKET, &fits)?;
+        Ok(condition(&object, "Ready").unwrap_or_default().2)
+    }
+
+    /// Asks for a reconciliation of one object, and returns the object once it has a verdict and `fits`.
+    pub(crate) fn reconciled(
+        &self,
+        ns: &str,
+        kind: &str,
+        name: &str,
+        fits: &dyn Fn(&Value) -> bool,
+    ) -> Result<Value> {
+        let token = uuid::Uuid::new_v4().to_string();
+        let annotation = format!("reconcile.fluxcd.io/requestedAt={token}");
+        kubectl(&["annotate", "--overwrite", "-n", ns, kind, name, &annotation])?.ok()?;
+        until(&format!("{kind} {name} to be reconciled"), LIMIT, || {
+            let object = get(ns, kind, name)?.context("it is gone")?;
+            let handled = object["status"]["lastHandledReconcileAt"] == token.as_str();
+            let verdict = condition(&object, "Ready").context("no verdict yet")?;
+            ensure!(
+                handled && verdict.0 != "Unknown" && fits(&object),
+                "{}\n{}",
+                object["status"],
+                self.logs()
+            );
+            Ok(Some(object))
+        })
     }
 
     fn logs(&self) -> String {
         let mut text = String::new();
-        for name in ["bucket", "source-controller", "kustomize-controller"] {
+        for name in ["bucket"].into_iter().chain(CONTROLLERS) {
             let log =
                 std::fs::read_to_string(self.folder.path().join(format!("{name}.log"))).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
@@ -191,9 +209,9 @@ impl Flux {
 impl Drop for Flux {
     fn drop(&mut self) {
         // Their finalizers are the controllers': without these the namespace would stay for ever.
-        let (kinds, ns) =
-            ("kustomizations.kustomize.toolkit.fluxcd.io,buckets.source.toolkit.fluxcd.io", &self.namespace);
-        drop(kubectl(&["delete", kinds, "--all", "-n", ns, "--timeout=60s"]));
+        for kind in [KUSTOMIZATIONS, RELEASES, CHARTS, BUCKETS] {
+            drop(kubectl(&["delete", kind, "--all", "-n", &self.namespace, "--timeout=60s"]));
+        }
         for process in &mut self.processes {
             drop(process.kill());
             drop(process.wait());

@@ -1,4 +1,7 @@
-//! A GitOps pipeline: Flux's two controllers reconcile the example out of a bucket.
+//! A GitOps pipeline: Flux's controllers reconcile the example out of a bucket.
+
+mod commits;
+mod repository;
 
 use std::time::Duration;
 

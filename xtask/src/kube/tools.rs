@@ -30,6 +30,7 @@ const PACKAGES: &[(&str, &[&str])] = &[
 const GITOPS: &[(&str, &str)] = &[
     ("source-controller", "github.com/fluxcd/source-controller"),
     ("kustomize-controller", "github.com/fluxcd/kustomize-controller"),
+    ("helm-controller", "github.com/fluxcd/helm-controller"),
 ];
 
 /// The folder of the programs.
