@@ -33,10 +33,9 @@ pub(super) fn document(findings: &Findings) -> String {
 }
 
 fn item(finding: &Finding, findings: &Findings) -> String {
-    let (subject, file) = subject(finding, findings);
-    let file = file.map(|file| format!(" ({})", code(&escape(file)))).unwrap_or_default();
-    let mut item = format!("- {}: {}{file}\n", code(&escape(&subject)), inline(&finding.message));
-    item.extend(lines_below(finding).iter().map(|line| format!("  - {}\n", inline(line))));
+    let mut item =
+        format!("- {}: {}\n", code(&escape(&subject(finding, findings))), inline(&finding.message));
+    item.extend(lines_below(finding, findings).iter().map(|line| format!("  - {}\n", inline(line))));
     item
 }
 

@@ -45,10 +45,9 @@ pub(super) fn text(findings: &Findings) -> String {
     for section in repeats::left_out(&findings.all).chunk_by(|a, b| heading(a) == heading(b)) {
         text += &format!("{}:\n", heading(&section[0]));
         for finding in section {
-            let (subject, file) = subject(finding, findings);
-            let file = file.map(|file| format!(" ({})", escape(file))).unwrap_or_default();
-            text += &format!("  - {}: {}{file}\n", escape(&subject), escape(&finding.message));
-            text.extend(lines_below(finding).iter().map(|line| format!("      - {}\n", escape(line))));
+            text += &format!("  - {}: {}\n", escape(&subject(finding, findings)), escape(&finding.message));
+            let lines = lines_below(finding, findings);
+            text.extend(lines.iter().map(|line| format!("      - {}\n", escape(line))));
         }
         text.push('\n');
     }
@@ -91,22 +90,32 @@ pub(super) fn totals(findings: &Findings) -> String {
     format!("Tidemill objects: {}. Other documents: {}.", findings.objects, findings.skipped)
 }
 
-/// The object of a finding and its file, or only the file.
-pub(super) fn subject<'a>(finding: &'a Finding, findings: &Findings) -> (String, Option<&'a str>) {
+/// The file of a finding, as a path in its repository.
+fn file<'a>(finding: &'a Finding, findings: &Findings) -> &'a str {
     let source = finding.source.as_str();
     let inner = findings.roots.iter().find_map(|root| source.strip_prefix(root.to_str()?)?.strip_prefix('/'));
-    let file = inner.unwrap_or(source);
+    inner.unwrap_or(source)
+}
+
+/// The object of a finding, or else its file.
+pub(super) fn subject(finding: &Finding, findings: &Findings) -> String {
     match &finding.object {
-        Some(object) => (object.to_string(), Some(file.strip_suffix(" document 1").unwrap_or(file))),
-        None => (file.to_owned(), None),
+        Some(object) => object.to_string(),
+        None => file(finding, findings).to_owned(),
     }
 }
 
-/// The pods and the details of a finding.
-pub(super) fn lines_below(finding: &Finding) -> Vec<String> {
+/// The pods and the details of a finding, and the file of its object.
+pub(super) fn lines_below(finding: &Finding, findings: &Findings) -> Vec<String> {
     let pods = match finding.pods.split_at_checked(MAX_PODS) {
         Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
         _ => finding.pods.join(", "),
     };
-    (!pods.is_empty()).then_some(pods).into_iter().chain(finding.details.iter().cloned()).collect()
+    let mut lines = Vec::from_iter((!pods.is_empty()).then_some(pods));
+    lines.extend_from_slice(&finding.details);
+    if finding.object.is_some() {
+        let file = file(finding, findings);
+        lines.push(format!("in {}", file.strip_suffix(" document 1").unwrap_or(file)));
+    }
+    lines
 }

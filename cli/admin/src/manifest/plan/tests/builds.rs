@@ -122,7 +122,7 @@ fn a_change_is_said_once_with_the_file_that_makes_it() {
     let scene = Scene::patched(&orders("", "90d"), &orders("", "1d")).with("kubectl", PRINTS_PATCH);
     let text = report::text(&scene.check(&[RecordsDeleted]));
     assert_eq!(text.matches("90d -> 1d").count(), 1, "{text}");
-    assert!(text.contains("older than 1d (shop/patch.yaml)\n"), "{text}");
+    assert!(text.contains("- in shop/patch.yaml\n"), "{text}");
 }
 
 #[test]
