@@ -1,7 +1,7 @@
 //! The deletion of a Topic.
 
 use kube::{Api, ResourceExt, api::ListParams};
-use tidemill_client::v1;
+use tidemill_client::{Control, v1};
 use tidemill_crd::{
     Cluster, ConsumerGroup, Outcome, Reason, Topic, Verdict,
     plan::{self, ClusterGate, Declares, TopicObject, TopicObserved, plan_topic},
@@ -9,7 +9,7 @@ use tidemill_crd::{
 };
 
 use super::Shared;
-use crate::controller::PassError;
+use crate::controller::{PassError, group::verdict_of};
 
 /// The verdict is `Done` once the finalizer can be removed.
 pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) -> Result<Verdict, PassError> {
@@ -41,9 +41,9 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
     match planned.actions.into_iter().next().map(wire::topic::request) {
         Some(Request::Delete(deletion)) => {
             let queues = queue_objects(topic, shared).await?;
-            // One commit can then replace a queue's Topic with `storage`. The sweep frees the claim.
+            // One commit can then replace a queue's Topic with `storage`.
             if queues.iter().any(|queue| queue.spec.storage.is_some()) {
-                return Ok(done("the topic is kept as the storage of its queue"));
+                return Ok(Box::pin(leave_to_queue(deletion, shared, cluster)).await);
             }
             let mut response = batches.delete(deletion.clone()).await;
             if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue) && queues.is_empty() {
@@ -70,6 +70,18 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
             Ok(done("the topic is kept (deletionPolicy Retain, or deletionProtection)"))
         }
         Some(Request::Apply(_)) | None => Ok(planned.verdict),
+    }
+}
+
+/// Frees the claim now, because `storage` has no effect until then, and the sweep takes minutes.
+async fn leave_to_queue(deletion: v1::TopicDeletion, shared: &Shared, cluster: &Cluster) -> Verdict {
+    let connection = shared.context.connection(cluster);
+    let claims = vec![v1::ClaimRelease { name: deletion.name, claim_uid: deletion.claim_uid }];
+    let release =
+        |control: Control| async move { control.release_claims(v1::ReleaseClaimsRequest { claims }).await };
+    match connection.groups.run_with(connection.link.control(), release).await {
+        Ok(_) => Verdict::new(Outcome::Done, "Deleted", "the topic is kept as the storage of its queue"),
+        Err(failed) => verdict_of(failed),
     }
 }
 
