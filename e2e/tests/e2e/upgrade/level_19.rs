@@ -1,5 +1,5 @@
-//! Data in the formats of feature level 19 opens whole: records that were redriven to a consumer group, and the commands
-//! that erased the first record of a manifest.
+//! Data in the formats of feature level 19 opens whole: records that were redriven to a consumer group, the commands
+//! that erased the first record of a manifest, users of OIDC groups, and a user that was restored without its keys.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata and has its records in the bucket. The other is
 //! only in the log after the snapshot, and has its records on the bookie.
@@ -28,7 +28,8 @@ use crate::{
     offload::move_to_bucket,
 };
 
-const FIXTURE: Fixture = Fixture::new(19, &["in-snapshot-orders", "in-snapshot-dead"]);
+const FIXTURE: Fixture = Fixture::new(19, &["in-snapshot-orders", "in-snapshot-dead", "in-snapshot-team"]);
+const ISSUER: &str = "https://id.example";
 const REDRIVE: &str = "queue redrive @dead --group @billing";
 
 #[test]
@@ -44,8 +45,13 @@ fn data_of_feature_level_19_opens_whole() -> Result<()> {
         assert_eq!(read(" --group @billing")?, "3:second\n");
         assert_eq!([read("")?, read(" --group @audit")?], ["0:first\n1:second\n"; 2]);
         assert_eq!(set.json("group describe @audit")?["lag"], 0);
+        let team = set.run("user describe @team")?;
+        ensure!(team.contains(&format!("{ISSUER}#{}", set.prefix)), "{team}");
     }
     let set = Set { secure: &secure, prefix: IN_LOG };
+    assert_eq!(set.json("user describe restored")?["lacksSqsSecretKey"], true);
+    assert_eq!(set.run("user routes restored -o name")?, "exchange events -> queue jobs\n");
+    assert_eq!(set.run("user routes --unowned -o name")?, "");
     let read = |topic| set.run(&format!("consume {topic} --from earliest --until-end -o %o:%v"));
     assert_eq!(read("@swapped")?, "1:mark-000003\n");
     let erased = read("@erased")?;
@@ -124,6 +130,7 @@ fn write_dead_letters(set: &Set<'_>, runtime: &Runtime) -> Result<()> {
 
 fn record(Recording { secure, runtime, .. }: &Recording, prefix: &str) -> Result<()> {
     let set = Set { secure, prefix };
+    set.run(&format!("user create @team --oidc-group {ISSUER}#{prefix}"))?;
     write_dead_letters(&set, runtime)?;
     set.run("queue create @dead --topic @dead")?;
     set.run(&format!("{REDRIVE} --max 1"))?;
@@ -132,6 +139,27 @@ fn record(Recording { secure, runtime, .. }: &Recording, prefix: &str) -> Result
     }
     set.run("topic alter @orders --config local.retention.ms=0")?;
     move_to_bucket(secure, &format!("{prefix}-orders"))
+}
+
+/// Restores a backup without keys, in which a route names its user by an ID that the omitted key has decided.
+fn record_restore(secure: &mut SecureCluster, runtime: &Runtime) -> Result<()> {
+    let token = runtime.block_on(secure.user("restored", &["manage:cluster"]))?;
+    for line in
+        ["exchange create events --type fanout", "queue create jobs", "exchange bind events --queue jobs"]
+    {
+        Set { secure, prefix: IN_LOG }.run_as(&token, line, "")?;
+    }
+    secure.cluster.stop()?;
+    let (backup, member) =
+        (secure.cluster.root().join("backup").display().to_string(), secure.cluster.data().join("meta-0"));
+    let export = format!("admin metadata export {backup} --omit-keys --data-dir {}", member.display());
+    Set { secure, prefix: IN_LOG }.run(&export)?;
+    fs::remove_dir_all(member)?;
+    let (kafka, sqs) = (format!("--kafka={}", secure.kafka), format!("--sqs={}", secure.sqs));
+    secure.cluster.set_args(&["--secure", &kafka, &sqs, "--restore-metadata", &backup]);
+    secure.cluster.up()?;
+    secure.cluster.set_args(&["--secure", &kafka, &sqs]);
+    Ok(())
 }
 
 /// Only the log has formats of its own for this: the split of a manifest, and the swap of an offloaded ledger.
@@ -157,6 +185,7 @@ fn record_erasure(set: &Set<'_>) -> Result<()> {
 #[ignore = "writes e2e/fixtures/level-19.tar.gz, which must not change once the level is released"]
 fn record_feature_level_19() -> Result<()> {
     let mut recording = Recording::start(FIXTURE, options())?;
+    record_restore(&mut recording.secure, &recording.runtime)?;
     recording.secure.cluster.stop()?;
     fs::create_dir(recording.secure.cluster.data().join(BUCKET))?;
     add_bucket(&mut recording.secure);
