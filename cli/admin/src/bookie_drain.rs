@@ -21,10 +21,7 @@ pub fn run(global: &Global, bookie: &str, undo: bool, wait: bool) -> Result<(), 
     let quiet = global.quiet;
     connect::run(global, |client| async move {
         // A caller may be allowed to drain without being allowed to describe. Other errors recur in the next request.
-        if !undo
-            && let Ok(before) = client.admin().describe_bookie(bookie).await
-            && let Some(shortage) = before.drain.as_ref().and_then(shortage_text)
-        {
+        if !undo && let Some(shortage) = lasting_shortage(&client, bookie).await {
             output::note(&format!(
                 "warning: the drain {shortage}; it starts anyway, and pauses until there is room"
             ));
@@ -38,6 +35,16 @@ pub fn run(global: &Global, bookie: &str, undo: bool, wait: bool) -> Result<(), 
         }
         output::print(&line(&now))
     })
+}
+
+/// The quorum's estimate can be a second old, and so lack a bookie that was just started for this drain.
+async fn lasting_shortage(client: &Client, bookie: &str) -> Option<String> {
+    // The drain itself reports an error.
+    let look =
+        async || client.admin().describe_bookie(bookie).await.ok()?.drain.as_ref().and_then(shortage_text);
+    look().await?;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    look().await
 }
 
 /// Runs `describe`.
