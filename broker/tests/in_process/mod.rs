@@ -1,7 +1,7 @@
 //! A real quorum, bookies and brokers in the test's process, on free ports.
 //!
-//! The tests of the gRPC, AMQP and mirror fronts include this module with `#[path]`. It is too small to be worth a crate, which would
-//! also need an exception from the layers.
+//! The tests of the gRPC, AMQP and mirror fronts and of the CLI include this module with `#[path]`. It is too small to be worth a
+//! crate, which would also need an exception from the layers.
 #![allow(dead_code, unused_imports, reason = "each test binary uses a part of it")]
 
 mod blocking;

@@ -61,6 +61,13 @@ impl Diagnostics {
         Box::pin(async move { Ok(self.health(ctx).await?.of(Severity::Failure).cloned().collect()) })
     }
 
+    /// Makes this broker find `reason` in place of the one injected before, and updates the metric.
+    #[cfg(feature = "test-util")]
+    pub fn inject(&self, reason: Reason) -> BoxFuture<'_, ()> {
+        *self.injected.lock() = Some(reason);
+        Box::pin(self.update_metric())
+    }
+
     /// One live broker checks the whole cluster, so that the members are not asked by all of them.
     pub(super) async fn update_metric(&self) {
         let first = live_brokers(&self.metadata.mirror().table()).map(|broker| broker.id).min();
@@ -84,6 +91,10 @@ impl Diagnostics {
             };
             observed.findings.extend(self.local_findings(ctx));
             observed.findings.extend(self.local_warnings());
+            #[cfg(feature = "test-util")]
+            observed
+                .findings
+                .extend(self.injected.lock().map(|reason| Finding::new(reason, Subject::InText, "injected")));
             evaluate(observed, |finding| self.message(ctx, finding))
         })
     }

@@ -66,6 +66,8 @@ pub struct Diagnostics {
     restore: Mutex<Option<RestoreState>>,
     /// The last warnings of the quorum's leader.
     warnings: Mutex<Vec<Problem>>,
+    #[cfg(feature = "test-util")]
+    injected: Mutex<Option<crate::api::HealthReason>>,
 }
 
 impl Diagnostics {
@@ -88,6 +90,8 @@ impl Diagnostics {
             bucket: Mutex::default(),
             restore: Mutex::default(),
             warnings: Mutex::default(),
+            #[cfg(feature = "test-util")]
+            injected: Mutex::default(),
             node,
             access,
             metadata,
