@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{error::CliError, output, table::Row};
+use tidemill_client::Client;
 
 use super::kind::Kind;
 use crate::schema::generate::object_name;
@@ -16,6 +17,29 @@ pub(super) fn print(kind: Kind, rows: Vec<Row>, cluster: &str) -> Result<(), Cli
         text.push_str(&serde_saphyr::to_string(&manifest).map_err(|e| CliError::internal("output", e))?);
     }
     output::write(text.as_bytes())
+}
+
+/// Removes the topics that the export of their queues describes with `storage`, because two objects would compete for them.
+pub(super) async fn leave_out_storage(client: &Client, topics: &mut Vec<Row>) -> Result<(), CliError> {
+    let queues = crate::queue::state::all(client).await?;
+    let own: HashSet<&str> = queues
+        .iter()
+        .filter(|queue| queue.topics == [queue.name.as_str()])
+        .map(|queue| queue.name.as_str())
+        .collect();
+    topics.retain(|Row { json, .. }| {
+        let (metadata, name) = (&json["metadata"], json["metadata"]["name"].as_str().unwrap_or_default());
+        // Only a claimed topic has a namespace.
+        let is_storage =
+            own.contains(name) && json["spec"]["deleteOnAck"] == true && metadata["namespace"].is_null();
+        if is_storage {
+            output::note(&format!(
+                "note: topic {name} is left out, because it is the storage of its queue; name it to export it"
+            ));
+        }
+        !is_storage
+    });
+    Ok(())
 }
 
 fn is_object_name(name: &str) -> bool {

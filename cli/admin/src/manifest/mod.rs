@@ -179,7 +179,11 @@ pub fn get(global: &Global, args: GetArgs) -> Result<(), CliError> {
     }
     connect::run(global, |client| async move {
         if let Some(cluster) = &args.export {
-            let (_, _, rows) = get::listing(&client, selector, &names, &args.namespace, Output::Yaml).await?;
+            let (_, _, mut rows) =
+                get::listing(&client, selector, &names, &args.namespace, Output::Yaml).await?;
+            if selector.kind == kind::Kind::Topic && names.is_empty() {
+                export::leave_out_storage(&client, &mut rows).await?;
+            }
             return export::print(selector.kind, rows, cluster);
         }
         if args.watch {

@@ -285,7 +285,12 @@ pub(super) async fn delete<'a>(
         let reads_own_name = group.own_topic().is_some();
         let names_topic = topics.iter().any(|topic| topic == name);
         let loses_topic = retained && reads_own_name && deleted_topics.contains(name);
-        told(&m.full_name(), name, retained && !loses_topic, dry_run)?;
+        told(
+            &m.full_name(),
+            (name, group.spec.mode != GroupMode::Stream),
+            retained && !loses_topic,
+            dry_run,
+        )?;
         if loses_topic {
             output::note(&format!(
                 "warning: queue {name} is kept (deletionPolicy: Retain), but cannot be used without its topic; apply the manifests again to restore both, or run `tidemill queue delete {name}`"
@@ -312,10 +317,19 @@ async fn first_refusal(client: &Client, actions: Vec<GroupAction>) -> Result<Opt
     Ok(None)
 }
 
-fn told(object: &str, group: &str, retained: bool, dry_run: bool) -> Result<(), CliError> {
+fn told(
+    object: &str,
+    (group, is_queue): (&str, bool),
+    retained: bool,
+    dry_run: bool,
+) -> Result<(), CliError> {
     let suffix = if dry_run { " (dry run)" } else { "" };
     output::print(&format!("{object} deleted{suffix}\n"))?;
-    if retained {
+    if retained && is_queue {
+        output::note(&format!(
+            "note: queue {group} and its messages are kept; unless it is protected, `tidemill queue delete {group}` deletes them"
+        ));
+    } else if retained {
         output::note(&format!(
             "note: group {group} and its offsets are kept; `tidemill group delete {group}` deletes them"
         ));
@@ -349,7 +363,9 @@ pub(super) async fn let_go(
             let queue = GroupName::new(&s.name).ok().map(|name| (Destination::Queue(name), claim.uid));
             bindings::release(client, queue.into_iter().collect()).await?;
         }
-        told(&full, &s.name, true, dry_run)?;
+        let config = client.groups().config(&s.name).await.map_err(|e| failed(&e))?;
+        let is_queue = config.is_some_and(|(config, _)| config.mode.ends_with("queue"));
+        told(&full, (&s.name, is_queue), true, dry_run)?;
     }
     Ok(())
 }

@@ -78,6 +78,7 @@ pub(super) async fn compare(
     let read: BTreeSet<&String> = comparison.state.queues.values().flat_map(|queue| &queue.topics).collect();
     for new in applied {
         first_queue(new, &comparison.state, &read, seen);
+        adopted_storage(new, comparison, seen);
         let name = new.object.group_name();
         match (groups.get(name), owners.get(name)) {
             (Some(Some(live)), Some(owners)) => {
@@ -149,6 +150,31 @@ fn apply(
         }
     }
     seen.known.insert(new.origin.id.clone());
+}
+
+/// Reports a queue whose `storage` would be refused because of a topic that exists.
+fn adopted_storage(new: &Item<ConsumerGroup>, comparison: &Comparison<'_>, seen: &mut Observations) {
+    let (name, live) = (new.object.group_name(), &comparison.state.topics);
+    let is_declared = comparison.manifests.topics.new.values().any(|topic| topic.object.topic_name() == name);
+    let Some(topic) = live.topics.get(name).filter(|_| new.object.spec.storage.is_some() && !is_declared)
+    else {
+        return;
+    };
+    let found = [(name.to_owned(), wire::topic::seen(topic))].into();
+    let topics =
+        Some(tidemill_crd::plan::QueueTopics { found, defaults: live.defaults(), ..Default::default() });
+    let claim = steps::claim();
+    let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
+    let verdict =
+        plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: None, behind: None, topics })
+            .verdict;
+    if verdict.outcome == Outcome::Rejected {
+        seen.add(
+            &new.origin,
+            Effect::Rejected,
+            Role::Separate(format!("{}: {}", verdict.reason, verdict.message)),
+        );
+    }
 }
 
 /// Counts what a queue deletes in the topics that it is the first to read.
