@@ -641,7 +641,7 @@ test("a job that keeps failing is shown with its error as text, and the cluster 
 
 test("the overview shows warnings with their runbooks, and problems even without the quorum", async () => {
   const finding = (reason) => ({ reason, message: HOSTILE, runbook: "docs/ops/full-disks.md" });
-  await page.route("**/api/cluster", async (route) => {
+  await page.route("**/api/cluster?", async (route) => {
     const json = await (await route.fetch()).json();
     await route.fulfill({ json: { ...json, health: { problems: [], warnings: [finding("DiskFilling")] } } });
   });
@@ -649,7 +649,7 @@ test("the overview shows warnings with their runbooks, and problems even without
   await see("Healthy, with 1 warning:");
   await see(`DiskFilling: ${HOSTILE} See docs/ops/full-disks.md.`);
   await page.unrouteAll({ behavior: "wait" });
-  await page.route("**/api/cluster", (route) => route.fulfill({ json: { health: { problems: [finding("QuorumUnavailable")], warnings: [] } } }));
+  await page.route("**/api/cluster?", (route) => route.fulfill({ json: { health: { problems: [finding("QuorumUnavailable")], warnings: [] } } }));
   await page.goto(cluster.url);
   await see("Needs attention:");
   await see("QuorumUnavailable:");
