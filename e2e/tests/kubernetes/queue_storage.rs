@@ -124,6 +124,8 @@ fn migrate(namespace: &Namespace) -> Result<()> {
     namespace.wait_ready("consumergroup", "mails", LIMIT)?;
     cli(ns, "queue send mails hello", "")?;
     cli(ns, "topic create Not_An_Object_Name", "")?;
+    let topics = cli(ns, &format!("get topics --export={CLUSTER}"), "")?;
+    ensure!(!topics.contains("name: mails"), "the export has a queue's storage as a Topic: {topics}");
     for kind in ["topics", "queues"] {
         apply(ns, &cli(ns, &format!("get {kind} --export={CLUSTER}"), "")?)?;
     }

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use serde_json::{Value, json};
 use tidemill_cli_common::{error::CliError, output, table::Row};
 use tidemill_client::Client;
+use tidemill_types::protection::DELETE_ON_ACK;
 
 use super::kind::Kind;
 use crate::schema::generate::object_name;
@@ -30,8 +31,9 @@ pub(super) async fn leave_out_storage(client: &Client, topics: &mut Vec<Row>) ->
     topics.retain(|Row { json, .. }| {
         let (metadata, name) = (&json["metadata"], json["metadata"]["name"].as_str().unwrap_or_default());
         // Only a claimed topic has a namespace.
-        let is_storage =
-            own.contains(name) && json["spec"]["deleteOnAck"] == true && metadata["namespace"].is_null();
+        let is_storage = own.contains(name)
+            && json["spec"]["config"][DELETE_ON_ACK] == "true"
+            && metadata["namespace"].is_null();
         if is_storage {
             output::note(&format!(
                 "note: topic {name} is left out, because it is the storage of its queue; name it to export it"
