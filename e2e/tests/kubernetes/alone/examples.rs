@@ -19,7 +19,7 @@ struct Scenario {
     folders: &'static [&'static str],
 }
 
-const SCENARIOS: [Scenario; 6] = [
+const SCENARIOS: [Scenario; 7] = [
     Scenario {
         namespaces: &["example-quickstart"],
         folders: &["quickstart", "queue", "replay", "exchanges", "schemas"],
@@ -29,6 +29,7 @@ const SCENARIOS: [Scenario; 6] = [
     Scenario { namespaces: &["example-production"], folders: &["production"] },
     Scenario { namespaces: &["example-mirroring"], folders: &["mirroring"] },
     Scenario { namespaces: &["messaging", "shop"], folders: &["users"] },
+    Scenario { namespaces: &["messaging"], folders: &["single-sign-on/kubernetes"] },
 ];
 
 /// These hold only objects of other controllers, which the test cluster does not run. Argo CD and Flux deploy the kustomize overlay.
@@ -97,7 +98,12 @@ fn run(scenario: &Scenario) -> Result<()> {
         let mut objects = read(folder)?;
         for object in &mut objects {
             shrink(object)?;
-            apply(home(object)?.name(), &object.to_string())?;
+            // The test cluster reaches neither the issuer nor the proxy's image.
+            if object["kind"] == "Deployment" && object["metadata"]["name"] == "console" {
+                object["spec"]["replicas"] = json!(0);
+            }
+            let text = object.to_string().replace("https://login.example.com", "https://127.0.0.1:1");
+            apply(home(object)?.name(), &text)?;
         }
         objects.retain(|object| object["apiVersion"] == "tidemill.dev/v1alpha1");
         ensure!(!objects.is_empty(), "examples/{folder} has no Tidemill objects");
