@@ -37,6 +37,7 @@ struct HealthCheck {
     at: Instant,
     failing_since: Option<Instant>,
     view: Option<HealthView>,
+    redundancy: Option<Vec<ProblemView>>,
     warnings: Option<Vec<ProblemView>>,
 }
 
@@ -268,13 +269,11 @@ impl Link {
             return last.view.clone();
         }
         let asking = async { Some(self.client().await.ok()?.admin().health().await) };
-        let (mut failing_since, mut warnings) = (None::<Instant>, None);
+        let (mut failing_since, mut redundancy, mut warnings) = (None::<Instant>, None, None);
         let view = match tokio::time::timeout(ATTEMPT, asking).await {
             Ok(Some(Ok(mut health))) => {
                 let is_unknown = |p: &v1::HealthProblem| UNKNOWN_REASONS.contains(&p.reason.as_str());
-                let lacks_verdict = health.problems.is_empty()
-                    && !health.redundancy.is_empty()
-                    && health.redundancy.iter().all(is_unknown);
+                let lacks_verdict = !health.redundancy.is_empty() && health.redundancy.iter().all(is_unknown);
                 if health.redundancy.iter().chain(&health.warnings).any(is_unknown) {
                     failing_since =
                         Some(last.and_then(|last| last.failing_since).unwrap_or_else(Instant::now));
@@ -286,12 +285,8 @@ impl Link {
                     health.warnings.retain(|p| !is_unknown(p));
                 }
                 warnings = Some(sorted(health.warnings));
-                Some(if is_brief && lacks_verdict {
-                    HealthView::Pending
-                } else {
-                    // A failure of requests comes first, because it is more urgent.
-                    HealthView::Reported([sorted(health.problems), sorted(health.redundancy)].concat())
-                })
+                redundancy = (!(is_brief && lacks_verdict)).then(|| sorted(health.redundancy));
+                Some(HealthView::Reported(sorted(health.problems)))
             }
             Ok(Some(Err(e))) if e.code == Some(ErrorCode::Unsupported) => None,
             result => {
@@ -306,8 +301,13 @@ impl Link {
             }
         };
         *self.health.lock() =
-            Some(HealthCheck { at: Instant::now(), failing_since, view: view.clone(), warnings });
+            Some(HealthCheck { at: Instant::now(), failing_since, view: view.clone(), redundancy, warnings });
         view
+    }
+
+    /// Why replicas are missing, according to the last result of [`Self::health`].
+    pub(crate) fn redundancy(&self) -> Option<Vec<ProblemView>> {
+        self.health.lock().as_ref()?.redundancy.clone()
     }
 
     /// The warnings that came with the last result of [`Self::health`].

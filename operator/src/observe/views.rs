@@ -62,6 +62,8 @@ pub struct Observed {
     pub offload: Option<OffloadView>,
     /// What the brokers report as failing; `None` if their version does not report it.
     pub health: Option<HealthView>,
+    /// Why replicas are missing, sorted; `None` if the brokers could not tell.
+    pub redundancy: Option<Vec<ProblemView>>,
     /// The brokers' warnings, sorted; `None` if no broker responded.
     pub warnings: Option<Vec<ProblemView>>,
     /// The certificates; `None` without TLS, or if they could not be written.

@@ -9,6 +9,7 @@ use super::Input;
 use crate::observe::{HealthView, ProblemView};
 
 const CONDITION: &str = "Healthy";
+const REDUNDANT: &str = "Redundant";
 const WARNING: &str = "Warning";
 /// Separates the first problem from the reasons of the others.
 const OTHERS: &str = "; other problems: ";
@@ -24,6 +25,8 @@ pub(super) fn problems<'a>(input: &Input<'a>) -> &'a [ProblemView] {
 /// Whether the condition may change soon, without an event from the API server.
 pub(super) fn is_unsettled(input: &Input<'_>) -> bool {
     input.observed.health.as_ref().is_some_and(|health| *health != HealthView::Reported(Vec::new()))
+        || input.cluster.status.as_ref().is_some_and(|status| find(&status.conditions, REDUNDANT).is_some())
+        || input.observed.redundancy.as_ref().is_some_and(|findings| !findings.is_empty())
 }
 
 pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
@@ -36,18 +39,31 @@ pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
         (Some(HealthView::NoBroker), _) => {
             ConditionChange::new(CONDITION, false, "NoBroker", "no broker is responding")
         }
-        (Some(HealthView::Reported(problems)), _) => match problems.first() {
-            Some(first) => {
-                let mut change = of_problem(input, CONDITION, first);
-                let others = reasons(problems.iter().filter(|problem| problem.reason != first.reason));
-                if !others.is_empty() {
-                    change.message = format!("{}{OTHERS}{others}", change.message);
-                }
-                change
-            }
-            None => ConditionChange::new(CONDITION, true, "NoFailures", "nothing keeps failing"),
-        },
+        (Some(HealthView::Reported(problems)), _) => of_problems(input, CONDITION, problems)
+            .unwrap_or_else(|| ConditionChange::new(CONDITION, true, "NoFailures", "nothing keeps failing")),
     }
+}
+
+/// It is apart from `Healthy`, because every rolling update reduces redundancy, and programs alert on that condition. It is never
+/// true, because earlier versions report nothing either.
+pub(super) fn redundancy(input: &Input<'_>) -> Option<ConditionChange> {
+    let findings = input.observed.redundancy.as_ref()?;
+    Some(of_problems(input, REDUNDANT, findings).unwrap_or_else(|| ConditionChange::absent(REDUNDANT)))
+}
+
+/// The first problem, and the reasons of the others.
+fn of_problems(
+    input: &Input<'_>,
+    condition: &'static str,
+    problems: &[ProblemView],
+) -> Option<ConditionChange> {
+    let first = problems.first()?;
+    let mut change = of_problem(input, condition, first);
+    let others = reasons(problems.iter().filter(|problem| problem.reason != first.reason));
+    if !others.is_empty() {
+        change.message = format!("{}{OTHERS}{others}", change.message);
+    }
+    Some(change)
 }
 
 fn reasons<'a>(findings: impl Iterator<Item = &'a ProblemView>) -> String {

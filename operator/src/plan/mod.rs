@@ -251,6 +251,7 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
     draft.conditions.push(zones::condition(input));
     draft.conditions.push(drill::condition(input));
     draft.conditions.push(health::condition(input));
+    draft.conditions.extend(health::redundancy(input));
     draft.conditions.extend(health::spread(input));
     draft.conditions.extend(health::warnings(input));
     draft.conditions.extend(rebuild::orphans(input));

@@ -130,11 +130,11 @@ fn denied(ns: &str, kind: &str, name: &str, words: &[&str]) -> Result<()> {
         Ok((Operator::passes()? > passes).then_some(()))
     })?;
     let after = get(ns, kind, name)?.context("it is gone")?;
-    // A new Cluster's warnings about its spread can still change.
+    // What the brokers report about a new Cluster can still change.
     let settled = |object: &Value| {
         let mut status = object["status"].clone();
         if let Some(conditions) = status["conditions"].as_array_mut() {
-            conditions.retain(|condition| condition["type"] != "Spread");
+            conditions.retain(|c| !["Spread", "Warning", "Redundant"].iter().any(|name| c["type"] == *name));
         }
         status
     };

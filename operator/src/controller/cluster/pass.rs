@@ -161,6 +161,7 @@ async fn decide(
         observed.offload = link.offload().await;
     }
     observed.health = if serving { Box::pin(link.health()).await } else { Some(HealthView::NoBroker) };
+    observed.redundancy = link.redundancy();
     observed.warnings = link.warnings();
     let planned = |observed: &Observed| with_input(cluster, context, names, observed, plan::plan);
     let mut plan = planned(observed);

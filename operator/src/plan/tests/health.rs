@@ -44,7 +44,7 @@ fn the_status_names_every_reason_and_ignores_changing_figures() {
     for figure in 81..83 {
         let problems = vec![
             view("ReadsFailing", format!("partition t/0 cannot be read: request {figure}")),
-            view("ReducedRedundancy", format!("{figure} ledgers are under-replicated")),
+            view("UploadsFailing", format!("partition t/0 cannot be uploaded: request {figure}")),
         ];
         w.observed.warnings = Some(
             ["DiskFilling", "DiskFilling", "SlowBookie"]
@@ -54,13 +54,26 @@ fn the_status_names_every_reason_and_ignores_changing_figures() {
         let health = Some(HealthView::Reported(problems));
         assert_eq!(
             reconcile(&mut w, health.clone(), "Healthy").2,
-            "partition t/0 cannot be read: request 81; other problems: ReducedRedundancy"
+            "partition t/0 cannot be read: request 81; other problems: UploadsFailing"
         );
         let message = "DiskFilling, SlowBookie: `tidemill cluster health` has the details";
         assert_eq!(reconcile(&mut w, health, "Warning"), (Some(true), "DiskFilling".into(), message.into()));
     }
     w.observed.warnings = Some(Vec::new());
     assert_eq!(reconcile(&mut w, None, "Warning").0, None);
+}
+
+#[test]
+fn a_member_that_is_down_reduces_redundancy_and_leaves_healthy_true() {
+    let mut w = World::settled(1, 3, 1);
+    let (reason, message) = ("ReducedRedundancy".to_owned(), "bookie c-bookie-1 is down".to_owned());
+    let no_problems = || Some(HealthView::Reported(Vec::new()));
+    w.observed.redundancy =
+        Some(vec![ProblemView { reason: reason.clone(), message: message.clone(), offload: false }]);
+    assert_eq!(reconcile(&mut w, no_problems(), "Healthy").0, Some(true));
+    assert_eq!(reconcile(&mut w, no_problems(), "Redundant"), (Some(false), reason, message));
+    w.observed.redundancy = Some(Vec::new());
+    assert_eq!(reconcile(&mut w, no_problems(), "Redundant").0, None);
 }
 
 #[test]
