@@ -17,10 +17,12 @@ pub(super) struct DestinationMetrics(pub(super) Destination);
 impl Collector for DestinationMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let backlog = self.0.backlog();
-        let help = "Lines that wait to be written.";
+        // Alerts fire above 0, so the lines of a write that is merely under way must not count.
+        let pending = if self.0.is_behind() { backlog.lines } else { 0 };
+        let help = "Lines that wait to be written, while the destination is behind.";
         encoder
             .encode_descriptor("pending_lines", help, None, MetricType::Gauge)?
-            .encode_gauge(&backlog.lines.cast_signed())?;
+            .encode_gauge(&pending.cast_signed())?;
         let help = "Age of the oldest line that waits to be written, or 0.";
         encoder
             .encode_descriptor("delay", help, Some(&Unit::Seconds), MetricType::Gauge)?

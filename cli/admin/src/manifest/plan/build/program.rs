@@ -87,7 +87,7 @@ impl Command<'_> {
             }
             Ok(Err(message)) => Err(Failure::Rejected(format!("{name}: {message}"))),
             Err(error) if matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::FileTooLarge) => {
-                Err(Failure::Rejected(format!("{name}: {error}")))
+                Err(Failure::Impossible(format!("{name}: {error}")))
             }
             Err(error) => Err(Failure::Impossible(format!("{name} cannot be run: {error}"))),
         }
