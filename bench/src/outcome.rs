@@ -14,6 +14,15 @@ pub(crate) struct Latency {
     pub(crate) max: f64,
 }
 
+impl Latency {
+    pub(crate) fn of(mut micros: Vec<u64>) -> anyhow::Result<Self> {
+        anyhow::ensure!(!micros.is_empty(), "no latency was measured");
+        micros.sort_unstable();
+        let at = |permille: usize| as_f64(micros[(micros.len() - 1) * permille / 1_000]);
+        Ok(Self { p50: at(500), p99: at(990), max: at(1_000) })
+    }
+}
+
 /// What every client prints, ours and the peers'.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -34,7 +34,8 @@ final class Sender {
     final Latencies acks = new Latencies();
     /** What is due from here on is measured. */
     final long measured;
-    private final long begin = System.nanoTime();
+    private final long begin;
+    private final byte[][] values;
     private final Writer peer;
     private final Settings settings;
     /** Null where the client has a bound of its own. */
@@ -57,16 +58,24 @@ final class Sender {
         int bound = settings.size("inFlightRecords", 0);
         room = bound == 0 ? null : new Semaphore(bound);
         rate = settings.number("rate", 0);
+        values = values(settings);
+        begin = System.nanoTime();
         measured = lastAck = begin + settings.number("warmupMs", 0) * 1_000_000;
         acks.begin(measured);
+    }
+
+    /** Random bytes, or events with {@code values=json}. At a rate, the time at which a record was due replaces its first 8 bytes. */
+    private static byte[][] values(Settings settings) {
+        int bytes = settings.size("bytes", 100), count = POOL.length / bytes;
+        if (settings.text("values", "random").equals("json")) return Events.generate(count, bytes);
+        byte[][] values = new byte[count][bytes];
+        for (int i = 0; i < count; i++) System.arraycopy(POOL, i * bytes, values[i], 0, bytes);
+        return values;
     }
 
     /** Returns when all is acknowledged; throws when something never is. */
     void run(BooleanSupplier stopped) throws Exception {
         long end = measured + settings.number("ms", 10_000) * 1_000_000, sent = 0, limit = settings.number("limit", Long.MAX_VALUE);
-        int bytes = settings.size("bytes", 100);
-        byte[][] values = new byte[POOL.length / bytes][bytes];
-        for (int i = 0; i < values.length; i++) System.arraycopy(POOL, i * bytes, values[i], 0, bytes);
         long ackedBefore = -1, windowBegin = 0;
         for (long now; (now = System.nanoTime()) < end && sent < limit && !stopped.getAsBoolean(); ) {
             if (ackedBefore < 0 && now >= measured) {

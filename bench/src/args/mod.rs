@@ -30,7 +30,8 @@ pub(crate) struct Args {
     #[arg(long, group = "mode")]
     page: bool,
     /// Like --page, but only these sections, separated by commas. In `defaults`, --only and --skip choose among `live`, `wide`,
-    /// `zstd and transactions` and `full speed`, and --skip can leave out `Consume`, `small syncs` and `during writes`. In `batches`,
+    /// `zstd and transactions` and `full speed`, and --skip can leave out `Consume`, `small syncs` and `during writes`. In `events`,
+    /// they choose among `live lz4`, `full speed lz4` and `full speed plain`. In `batches`,
     /// they choose among `steps` and `large batches`, and --skip can leave out `disk bytes`. In `network`, they choose among `low rate`
     /// and `full speed`, and --skip can leave out `replays`. In `paced`, they choose among `steps`, `on disk` and `on tmpfs`. In `idle`,
     /// they choose among `idle queues`, `idle partitions` and `mirrored`.
@@ -42,18 +43,18 @@ pub(crate) struct Args {
     /// Measure only this section and save it. The benchmark passes this to itself in a new network namespace.
     #[arg(long, value_enum, hide = true)]
     pub(crate) isolated: Option<Section>,
-    /// Compare --binary with this other tidemill binary, in the main loads of `defaults`, `batches` and `network`, and in `paced` and `idle`.
+    /// Compare --binary with this other tidemill binary, in the main loads of `defaults`, `events`, `batches` and `network`, and in `paced` and `idle`.
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
-    /// In the sections `defaults`, `batches` and `network`: also measure --binary with these changes, which have the form of --set. May be given
+    /// In the sections `defaults`, `events`, `batches` and `network`: also measure --binary with these changes, which have the form of --set. May be given
     /// several times, each for a column of its own.
     #[arg(long, value_name = "CHANGES", requires = "section")]
     pub(crate) variant: Vec<Variant>,
-    /// In the sections `defaults`, `batches` and `network`: change every Tidemill cluster. Give topic.KEY=VALUE, bookie.KEY=VALUE, broker.KEY=VALUE,
+    /// In the sections `defaults`, `events`, `batches` and `network`: change every Tidemill cluster. Give topic.KEY=VALUE, bookie.KEY=VALUE, broker.KEY=VALUE,
     /// or bookies=FILE to run the bookies and the metadata node from another binary, separated by commas.
     #[arg(long, value_name = "CHANGES", value_delimiter = ',', requires = "section")]
     pub(crate) set: Vec<Change>,
-    /// In the sections `defaults`, `batches` and `network`: leave out Kafka.
+    /// In the sections `defaults`, `events`, `batches` and `network`: leave out Kafka.
     #[arg(long, requires = "section")]
     pub(crate) no_kafka: bool,
     /// Records of a replay with default settings. They are written at 10,000 a second. Otherwise 3 million, with --quick 50,000.
@@ -62,7 +63,7 @@ pub(crate) struct Args {
     /// Records of a write at full speed with default settings. Otherwise twice --replay-records, and in `network` as many.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..=200_000_000))]
     pub(crate) full_speed_records: Option<u64>,
-    /// In the last round of `defaults`, `batches`, `network` and `paced`: sample the whole machine with `perf` during the main loads of
+    /// In the last round of `defaults`, `events`, `batches`, `network` and `paced`: sample the whole machine with `perf` during the main loads of
     /// every system. The samples go to `profiles` in --out.
     #[arg(long)]
     pub(crate) perf: bool,
@@ -140,6 +141,10 @@ impl Args {
 
     pub(crate) fn replay_records(&self) -> u64 {
         self.replay_records.unwrap_or(if self.quick { 50_000 } else { 3_000_000 })
+    }
+
+    pub(crate) fn full_speed_records(&self) -> u64 {
+        self.full_speed_records.unwrap_or(2 * self.replay_records())
     }
 
     /// Whether work of this name is done.

@@ -7,8 +7,10 @@ use clap::ValueEnum;
 pub(crate) enum Section {
     /// Keyed writes, replays and wide consumers beside Kafka, with the client's default settings.
     Defaults,
-    /// The highest rate of batched writes with a p99 under 10 ms, and large batches, beside Kafka. Right after `defaults`, it uses
-    /// the same warm servers.
+    /// Writes and replays of JSON events, with and without lz4, beside Kafka. Right after `defaults`, it uses the same warm servers.
+    Events,
+    /// The highest rate of batched writes with a p99 under 10 ms, and large batches, beside Kafka. Right after `defaults` or `events`,
+    /// it uses the same warm servers.
     Batches,
     /// Some loads of `defaults` with 1 ms of delay between hosts. Needs root.
     Network,

@@ -9,7 +9,7 @@ use tokio::{runtime::Handle, sync::mpsc, task::JoinSet};
 
 use crate::{
     machine::job::PATIENCE,
-    outcome::{Latency, Printed, as_f64},
+    outcome::{Latency, Printed},
 };
 
 pub(super) const MESSAGE_BYTES: usize = 1 << 10;
@@ -155,9 +155,5 @@ pub(super) async fn latency(address: &str, rate: u64, timing: Timing) -> anyhow:
             micros.push(u64::try_from(latency.as_micros())?);
         }
     }
-    ensure!(!micros.is_empty(), "no message was measured");
-    micros.sort_unstable();
-    let at = |permille: usize| as_f64(micros[(micros.len() - 1) * permille / 1_000]);
-    let latency = Latency { p50: at(500), p99: at(990), max: at(1_000) };
-    Ok(Printed { latency_us: Some(latency), ..Printed::default() })
+    Ok(Printed { latency_us: Some(Latency::of(micros)?), ..Printed::default() })
 }

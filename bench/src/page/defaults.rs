@@ -83,8 +83,7 @@ fn wide(column: &mut Column<'_>, sheet: &mut Sheet) -> anyhow::Result<()> {
 }
 
 fn full_speed(column: &mut Column<'_>, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let records = column.args.full_speed_records.unwrap_or(2 * column.args.replay_records());
-    let write = Write::full_speed(column.share_of(records));
+    let write = Write::full_speed(column.share_of(column.args.full_speed_records()));
     write_and_replay(column, sheet, write, "Full speed", "written at full speed")
 }
 
@@ -98,7 +97,7 @@ fn of_write(measured: &Measured, write: Write) -> anyhow::Result<Figures> {
 }
 
 /// Writes a topic, and replays it at once and after sorting. `case` names the rows of the write, and `how` ends the names of the others.
-fn write_and_replay(
+pub(super) fn write_and_replay(
     column: &mut Column<'_>,
     sheet: &mut Sheet,
     write: Write,

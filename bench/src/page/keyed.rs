@@ -19,7 +19,6 @@ use crate::{
     system::{Members, Owners, Running, System},
 };
 
-const RECORD_BYTES: u64 = 200;
 /// A load that is slower than this many records per second times out.
 const SLOWEST_RATE: u64 = 5_000;
 /// A smaller topic is read several times where that changes nothing, so that its replay lasts long enough to be measured.
@@ -59,13 +58,24 @@ pub(super) struct Write {
     /// Records per second of all producers together, or 0 for full speed.
     pub(super) rate: u64,
     pub(super) records: u64,
+    /// The size of each value.
+    pub(super) record_bytes: u64,
     /// Further settings of the client, for the writes and for their replay.
     pub(super) settings: &'static str,
 }
 
 impl Write {
     pub(super) fn live(records: u64) -> Self {
-        Self { topic: "live", partitions: 100, producers: 4, groups: 2, rate: 10_000, records, settings: "" }
+        Self {
+            topic: "live",
+            partitions: 100,
+            producers: 4,
+            groups: 2,
+            rate: 10_000,
+            records,
+            record_bytes: 200,
+            settings: "",
+        }
     }
 
     pub(super) fn full_speed(records: u64) -> Self {
@@ -96,7 +106,7 @@ impl Write {
 
     /// Bytes of the values on all replicas.
     pub(super) fn payload_bytes(self) -> f64 {
-        as_f64(self.total() * RECORD_BYTES) * COPIES
+        as_f64(self.total() * self.record_bytes) * COPIES
     }
 
     fn time_limit(self) -> Duration {
@@ -333,9 +343,10 @@ impl<'a> Column<'a> {
         let servers: Vec<String> =
             self.running.servers.iter().map(|server| server.pid().to_string()).collect();
         let line = format!(
-            "{} {mode} partitions={} bytes={RECORD_BYTES} servers={} {}",
+            "{} {mode} partitions={} bytes={} servers={} {}",
             write.topic,
             write.partitions,
+            write.record_bytes,
             servers.join(","),
             [write.settings, settings.trim()].join(" ").trim()
         );

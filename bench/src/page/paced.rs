@@ -24,7 +24,8 @@ use crate::{
 };
 
 pub(super) const METHOD: &str = "`tidemill bench produce --linger 1ms` against one broker. The steps are those of the section \
-    `batches`. A million records per second are written for twice the usual time and without a warm-up, once with the data on the disk \
+    `batches`. The disk alone gets each step's bytes in three preallocated files, each with one writer that syncs what has become due \
+    since its last sync, and the second sync counts as the acknowledgement. A million records per second are written for twice the usual time and without a warm-up, once with the data on the disk \
     and once on tmpfs, where a sync costs nothing and a write costs a copy. A run is slow if its p99 is above 10 ms. Its likely causes \
     are inferred from the figures that are listed with it.";
 
@@ -59,6 +60,9 @@ pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
                 }
                 sheet.add(&format!("1,000,000 records/s {place}"), name, run.map(|run| run.figures()))?;
             }
+        }
+        if args.wants("steps") {
+            steps::measure_disk(args, sheet)?;
         }
         builds.rotate_left(1);
     }
