@@ -259,8 +259,11 @@ type SubscribeRequest struct {
 	// its session timeout, unless it reconnects or sends a heartbeat first. It has no effect on static members, or when the
 	// coordinator itself stops or moves.
 	LeaveOnDisconnect bool `protobuf:"varint,4,opt,name=leave_on_disconnect,json=leaveOnDisconnect,proto3" json:"leave_on_disconnect,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Read from the same request. If true, the stream fails with FENCED_MEMBER once the member has joined again or been resumed on
+	// another stream. `leave_on_disconnect` implies it. Brokers before 0.6.0 ignore it.
+	Exclusive     bool `protobuf:"varint,5,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeRequest) Reset() {
@@ -330,6 +333,13 @@ func (x *SubscribeRequest) GetLeave() *LeaveGroupRequest {
 func (x *SubscribeRequest) GetLeaveOnDisconnect() bool {
 	if x != nil {
 		return x.LeaveOnDisconnect
+	}
+	return false
+}
+
+func (x *SubscribeRequest) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
 	}
 	return false
 }
@@ -3996,12 +4006,13 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"@\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x18\n" +
-	"\apattern\x18\x02 \x01(\tR\apattern\"\xf9\x01\n" +
+	"\apattern\x18\x02 \x01(\tR\apattern\"\x97\x02\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x04join\x18\x01 \x01(\v2\x1d.tidemill.v1.JoinGroupRequestH\x00R\x04join\x12=\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1d.tidemill.v1.HeartbeatRequestH\x00R\theartbeat\x126\n" +
 	"\x05leave\x18\x03 \x01(\v2\x1e.tidemill.v1.LeaveGroupRequestH\x00R\x05leave\x12.\n" +
-	"\x13leave_on_disconnect\x18\x04 \x01(\bR\x11leaveOnDisconnectB\t\n" +
+	"\x13leave_on_disconnect\x18\x04 \x01(\bR\x11leaveOnDisconnect\x12\x1c\n" +
+	"\texclusive\x18\x05 \x01(\bR\texclusiveB\t\n" +
 	"\arequest\"Q\n" +
 	"\x11SubscribeResponse\x12<\n" +
 	"\n" +

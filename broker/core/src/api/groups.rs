@@ -50,6 +50,8 @@ pub struct SubscribeRequest {
     pub request: MemberRequest,
     /// On the request that joins or resumes: if the stream breaks, remove the member without waiting for its session timeout.
     pub leave_on_disconnect: bool,
+    /// On the same request: end the stream once the member has joined again on another. `leave_on_disconnect` implies it.
+    pub exclusive: bool,
 }
 
 /// Commits offsets for a group.

@@ -101,17 +101,18 @@ async fn handle(
     groups: &Groups,
     ctx: &RequestContext,
     session: &mut Option<Session>,
-    SubscribeRequest { request, leave_on_disconnect }: SubscribeRequest,
+    SubscribeRequest { request, leave_on_disconnect, exclusive }: SubscribeRequest,
 ) -> Result<Option<Assignment>, RequestError> {
+    let exclusive = exclusive || leave_on_disconnect;
     match (request, session.as_mut()) {
         (MemberRequest::Join(join), _) => {
             let join = prepare_join(ctx, join)?;
-            let s = session.insert(Session::open(groups, &join.group, &join.member).await?);
+            let s = session.insert(Session::open(groups, &join.group, &join.member, exclusive).await?);
             s.attach(ctx, leave_on_disconnect, join, Coordinator::join).await.map(Some)
         }
         (MemberRequest::Heartbeat(mut beat), None) => {
             authorize_heartbeat(ctx, &mut beat)?;
-            let s = session.insert(Session::open(groups, &beat.group, &beat.member).await?);
+            let s = session.insert(Session::open(groups, &beat.group, &beat.member, exclusive).await?);
             s.attach(ctx, leave_on_disconnect, beat, Coordinator::heartbeat).await.map(Some)
         }
         (MemberRequest::Heartbeat(mut beat), Some(s)) => {
@@ -149,12 +150,26 @@ struct Session {
     watch: Option<((u64, u64), Change)>,
     /// Set if the member asked to be removed when this stream breaks.
     fast_leave: Option<StreamId>,
+    /// Whether the stream ends with the membership that it has opened.
+    exclusive: bool,
 }
 
 impl Session {
-    async fn open(groups: &Groups, group: &GroupName, member: &MemberId) -> Result<Self, RequestError> {
+    async fn open(
+        groups: &Groups,
+        group: &GroupName,
+        member: &MemberId,
+        exclusive: bool,
+    ) -> Result<Self, RequestError> {
         let coordinator = groups.coordinator(group, Deadline::NONE).await?;
-        Ok(Self { coordinator, group: group.clone(), member: member.clone(), watch: None, fast_leave: None })
+        Ok(Self {
+            coordinator,
+            group: group.clone(),
+            member: member.clone(),
+            watch: None,
+            fast_leave: None,
+            exclusive,
+        })
     }
 
     async fn update<T: Send + 'static>(
@@ -200,7 +215,7 @@ impl Session {
         let (coordinator, key) = (self.coordinator.clone(), (self.group.clone(), self.member.clone()));
         let (group, member) = key.clone();
         // A stream that is tied to its membership must not receive, and so take over, the assignments of a later one.
-        let exclusive = self.fast_leave.is_some();
+        let exclusive = self.exclusive;
         let changed = move |machine: &GroupMachine| match machine.groups.assignment(&group, &member) {
             Some(a) if (a.epoch, a.revision) == sent => None,
             Some(a) if exclusive && joined_epoch(machine, &a) > Some(sent.0) => {

@@ -19,7 +19,7 @@ pub(super) fn ends_membership(e: &RequestError) -> bool {
     matches!(e.code(), ErrorCode::UnknownMember | ErrorCode::UnknownGroup | ErrorCode::FencedMember)
 }
 
-/// Opens a membership stream with fast leave. It ends when the coordinator moves.
+/// Opens a membership stream. It ends when the coordinator moves, or another stream takes the member over.
 pub(super) fn subscribe(
     messages: &Arc<Messages>,
     ctx: &RequestContext,
@@ -28,7 +28,8 @@ pub(super) fn subscribe(
     leave_on_disconnect: bool,
 ) -> BoxStream<'static, Result<Assignment, RequestError>> {
     let (messages, ctx, group) = (messages.clone(), ctx.clone(), group.clone());
-    let requests = requests.map(move |request| SubscribeRequest { request, leave_on_disconnect });
+    let requests =
+        requests.map(move |request| SubscribeRequest { request, leave_on_disconnect, exclusive: true });
     let open = async move {
         let route = messages.groups.coordinator_route(&ctx, &group).await?;
         let assignments =

@@ -99,7 +99,11 @@ pub(crate) fn subscribe_request(r: SubscribeRequest) -> v1::SubscribeRequest {
         }),
         MemberRequest::Leave(l) => Request::Leave(leave_request(&l)),
     };
-    v1::SubscribeRequest { request: Some(request), leave_on_disconnect: r.leave_on_disconnect }
+    v1::SubscribeRequest {
+        request: Some(request),
+        leave_on_disconnect: r.leave_on_disconnect,
+        exclusive: r.exclusive,
+    }
 }
 
 fn subscription(s: Subscription) -> v1::Subscription {

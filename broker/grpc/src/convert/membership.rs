@@ -28,7 +28,7 @@ pub(crate) fn request(
         Some(Request::Leave(r)) => leave(r).map(MemberRequest::Leave),
         None => Err(RequestError::missing("request", "join, heartbeat or leave")),
     }?;
-    Ok(SubscribeRequest { request, leave_on_disconnect: r.leave_on_disconnect })
+    Ok(SubscribeRequest { request, leave_on_disconnect: r.leave_on_disconnect, exclusive: r.exclusive })
 }
 
 pub(crate) fn join(r: v1::JoinGroupRequest) -> Result<Join, RequestError> {

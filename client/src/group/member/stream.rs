@@ -122,7 +122,11 @@ impl Member {
             zone: self.client.inner.topology.zone(),
             ..v1::JoinGroupRequest::default()
         };
-        v1::SubscribeRequest { request: Some(Request::Join(join)), leave_on_disconnect: true }
+        v1::SubscribeRequest {
+            request: Some(Request::Join(join)),
+            leave_on_disconnect: true,
+            exclusive: true,
+        }
     }
 
     fn heartbeat(&self) -> Option<v1::SubscribeRequest> {
@@ -148,7 +152,11 @@ impl Member {
             report: None,
             zone: self.client.inner.topology.zone(),
         };
-        Some(v1::SubscribeRequest { request: Some(Request::Heartbeat(beat)), leave_on_disconnect: true })
+        Some(v1::SubscribeRequest {
+            request: Some(Request::Heartbeat(beat)),
+            leave_on_disconnect: true,
+            exclusive: true,
+        })
     }
 
     /// An assignment came. Streams keep order, and one that was replaced is not read any more: it is never an older one.

@@ -21,7 +21,8 @@ async fn subscribe(
         rebalance_timeout_ms: 3_600_000,
         ..Default::default()
     };
-    let request = v1::SubscribeRequest { request: Some(Request::Join(join)), leave_on_disconnect };
+    let request =
+        v1::SubscribeRequest { request: Some(Request::Join(join)), leave_on_disconnect, exclusive: false };
     let (open, closed) = tokio::sync::oneshot::channel::<()>();
     let requests = futures::stream::iter([request]).chain(futures::stream::pending()).take_until(closed);
     let mut assignments = GroupsClient::new(b.channel()).subscribe(requests).await.unwrap().into_inner();

@@ -93,7 +93,10 @@ async fn a_resumption_ends_the_earlier_stream_and_cannot_undo_a_reset() {
     old.until(|s| s.records().len() == 200).await;
     let mut start = after(&old, 2);
     let mut new = Session::open(b, start.clone()).await;
-    assert_eq!(old.end().await.unwrap_err().code(), tonic::Code::Unavailable);
+    assert_eq!(
+        within("the earlier stream's end", old.end()).await.unwrap_err().code(),
+        tonic::Code::Unavailable
+    );
     new.until(|s| s.seen.committed.len() == 6 && s.seen.deliveries.len() >= 6).await;
     assert_eq!(new.seen.deliveries.iter().map(|d| d.offset).min(), Some(2));
 

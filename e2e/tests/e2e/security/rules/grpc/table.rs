@@ -154,7 +154,7 @@ fn groups() -> Vec<Rule> {
         rule("v1.Groups/ReleaseGroup", &["manage:group:g"], Succeeds, &v1::ReleaseGroupRequest { group: "g".into(), claim_uid: "uid".into(), delete: false }),
         rule("v1.Groups/DeleteGroup", &["manage:group:g"], Succeeds, &v1::DeleteGroupRequest { group: "g".into() }),
         rule("v1.Groups/JoinGroup", &["read:group:g", "read:topic:orders"], Succeeds, &join),
-        rule("v1.Groups/Subscribe", &["read:group:g", "read:topic:orders"], Succeeds, &v1::SubscribeRequest { request: Some(v1::subscribe_request::Request::Join(join)), leave_on_disconnect: true }),
+        rule("v1.Groups/Subscribe", &["read:group:g", "read:topic:orders"], Succeeds, &v1::SubscribeRequest { request: Some(v1::subscribe_request::Request::Join(join)), leave_on_disconnect: true, exclusive: true }),
         rule("v1.Groups/Heartbeat", &["read:group:g", "read:topic:orders"], Passes, &v1::HeartbeatRequest { group: "g".into(), member: "m".into(), subscription, ..Default::default() }),
         rule("v1.Groups/LeaveGroup", &["read:group:g"], Passes, &v1::LeaveGroupRequest { group: "g".into(), member: "m".into(), ..Default::default() }),
     ]
