@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -32,9 +32,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
   annotations:
     example: x
 ---
@@ -47,9 +47,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
     grafana_dashboard: "1"
 data:
   tidemill-operator.json: |-
@@ -334,9 +334,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
@@ -352,9 +352,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -370,9 +370,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
@@ -387,9 +387,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -409,9 +409,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["tidemill.dev"]
     resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
@@ -474,9 +474,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
@@ -496,9 +496,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: [""]
     resources: ["secrets"]
@@ -516,9 +516,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -537,9 +537,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -558,9 +558,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -579,9 +579,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   clusterIP: None
   selector:
@@ -602,9 +602,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   replicas: 2
   selector:
@@ -616,9 +616,9 @@ spec:
       labels:
         app.kubernetes.io/name: tidemill-operator
         app.kubernetes.io/instance: tidemill-operator
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: tidemill-operator-0.5.0
+        helm.sh/chart: tidemill-operator-0.6.0
         team: data
     spec:
       serviceAccountName: tidemill-operator
@@ -722,9 +722,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   groups:
     - name: tidemill-operator
@@ -1172,9 +1172,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   selector:
     matchLabels:
@@ -1195,9 +1195,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   namespaceSelector:
     matchNames: ["team"]
@@ -1229,9 +1229,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1257,9 +1257,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   policyName: tidemill-operator-secrets
   validationActions: ["Deny"]

@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -32,9 +32,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 ---
 # Source: tidemill-operator/templates/rbac.yaml
 # What the operator does and nothing else: no reading of Secrets, no escalation, no verbs on what it does not make.
@@ -45,9 +45,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["tidemill.dev"]
     resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
@@ -109,9 +109,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
@@ -127,9 +127,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: [""]
     resources: ["nodes"]
@@ -147,9 +147,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -165,9 +165,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
@@ -182,9 +182,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -202,9 +202,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -222,9 +222,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -244,9 +244,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
@@ -266,9 +266,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 rules:
   - apiGroups: [""]
     resources: ["secrets"]
@@ -286,9 +286,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -307,9 +307,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -328,9 +328,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   clusterIP: None
   selector:
@@ -351,9 +351,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   replicas: 1
   selector:
@@ -365,9 +365,9 @@ spec:
       labels:
         app.kubernetes.io/name: tidemill-operator
         app.kubernetes.io/instance: tidemill-operator
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: tidemill-operator-0.5.0
+        helm.sh/chart: tidemill-operator-0.6.0
     spec:
       serviceAccountName: tidemill-operator
       enableServiceLinks: false
@@ -388,7 +388,7 @@ spec:
               app.kubernetes.io/instance: tidemill-operator
       containers:
         - name: operator
-          image: tidemill:0.5.0
+          image: tidemill:0.6.0
           imagePullPolicy: IfNotPresent
           command: ["/usr/bin/tidemill-operator"]
           env:
@@ -405,7 +405,7 @@ spec:
             - name: IMAGE_REPOSITORY
               value: "tidemill"
             - name: DEFAULT_VERSION
-              value: "0.5.0"
+              value: "0.6.0"
             - name: CLUSTER_DOMAIN
               value: "cluster.local"
             - name: LOG
@@ -451,9 +451,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -479,9 +479,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.5.0
+    helm.sh/chart: tidemill-operator-0.6.0
 spec:
   policyName: tidemill-operator-secrets
   validationActions: ["Deny"]

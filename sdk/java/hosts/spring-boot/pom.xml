@@ -19,7 +19,7 @@
     <dependency>
       <groupId>dev.tidemill</groupId>
       <artifactId>tidemill</artifactId>
-      <version>0.5.0</version>
+      <version>0.6.0</version>
     </dependency>
   </dependencies>
 
