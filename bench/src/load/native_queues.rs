@@ -17,7 +17,7 @@ use crate::{
 };
 
 pub(super) const MESSAGE_BYTES: usize = 1 << 10;
-/// Messages that are sent and not yet received, in the throughput case.
+/// Messages that are sent and not yet received, in the throughput case. It is also the credit of a stream.
 pub(super) const IN_FLIGHT: u32 = 4_000;
 const QUEUE: &str = "jobs";
 const WORKERS: u32 = 8;

@@ -20,8 +20,8 @@ pub(super) const METHOD: &str = "One queue with three synced replicas, and messa
     or to the node of RabbitMQ 4.2 that leads the quorum queue. The PerfTest rows use the same client and settings on both: 1,000 \
     unconfirmed messages and a prefetch of 1,000. In the other rows each system has its own client, and 4,000 messages are in flight at \
     full speed. Tidemill's client sends and acknowledges 500 at once. RabbitMQ's acknowledges 500 at once and pipelines its sends, \
-    because AMQP has no batch for them. At 1,000/s, each message is acknowledged at once. RabbitMQ always pushes them to one \
-    consumer, and Tidemill has eight workers that poll, or one with a stream.";
+    because AMQP has no batch for them. At 1,000/s, the own clients acknowledge each message at once. Tidemill then has eight \
+    workers that poll, or one with a stream. RabbitMQ pushes messages to one consumer in both rows.";
 
 #[derive(Clone, Copy)]
 enum Client {
