@@ -55,11 +55,15 @@ def check_unknown_topic(command: list[str]) -> None:
 def choose_victim(cluster: Cluster) -> str:
     """Return the name of the broker that owns the most partitions of the topic."""
 
-    def owners() -> list[str]:
-        return [p["ownerName"] for p in cluster.cli_json("topic", "describe", TOPIC)["partitions"]]
+    owners: list[str] = []
 
-    wait_until("an owner for every partition", lambda: all(owners()))
-    return Counter(owners()).most_common(1)[0][0]
+    def all_are_owned() -> bool:
+        owners[:] = [p["ownerName"] for p in cluster.cli_json("topic", "describe", TOPIC)["partitions"]]
+        return all(owners)
+
+    # A second description could come from a broker that does not know the owners yet.
+    wait_until("an owner for every partition", all_are_owned)
+    return Counter(owners).most_common(1)[0][0]
 
 
 def run(cluster: Cluster, publish: list[str], consume: list[str], stack: ExitStack) -> str:
