@@ -1,6 +1,6 @@
 //! The broker tells an outage from a bad record, sets aside a record that ends the process, and returns dead letters to their group.
 
-use std::fs;
+use std::{fs, ops::RangeInclusive};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -26,6 +26,9 @@ fn an_outage_makes_no_good_record_a_dead_letter_and_a_poison_record_still_become
     const RECORDS: usize = BACKLOG + 30;
     /// One for the list, five for its first record, and one after the broker's verdict.
     const FAILURES: usize = 7;
+    /// One for the list and five for the record. If the partitions recovered one after another, the broker takes that for steady
+    /// traffic, and the record is retried for up to 15 seconds more. An outage would retry it for two minutes.
+    const POISON_CALLS: RangeInclusive<usize> = 6..=30;
     on_small_cluster(|session| {
         let (topic, dead) = (session.topic("orders", "--partitions 3")?, session.topic("dead", "")?);
         session.produce_in_turn(&topic, 0..BACKLOG, 3)?;
@@ -56,7 +59,10 @@ fn an_outage_makes_no_good_record_a_dead_letter_and_a_poison_record_still_become
         ensure!(numbers.iter().copied().eq((0..RECORDS).filter(|n| *n != POISON)), "it handled {numbers:?}");
         let calls = consumer.all("failed").iter().filter(|event| event.value == POISON.to_string()).count();
         let letters = dead_letters(session, &dead)?;
-        ensure!(letters == [POISON] && calls == 6, "the dead letters are {letters:?}, after {calls} calls");
+        ensure!(
+            letters == [POISON] && POISON_CALLS.contains(&calls),
+            "the dead letters are {letters:?}, after {calls} calls"
+        );
         Ok(())
     })
 }
