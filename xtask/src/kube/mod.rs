@@ -16,7 +16,7 @@ mod volumes;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 
 pub(crate) use process::{output, run as run_command};
 pub(crate) use state::State;
@@ -27,6 +27,8 @@ use crate::workspace::Workspace;
 
 /// More nodes than this have no address set aside.
 const MOST_NODES: u8 = 9;
+/// How often a cluster is started before its failure counts.
+const STARTS: u8 = 2;
 
 /// Flags of `cargo xtask kube`.
 #[derive(clap::Args)]
@@ -117,15 +119,24 @@ pub(crate) fn up(workspace: &Workspace, nodes: u8) -> anyhow::Result<State> {
         down(&state, &tools).context("cannot clean up an earlier cluster")?;
     }
     ensure!(!state.is_up(), "{} is in use: stop it with `cargo xtask kube down`", state.dir().display());
-    if let Err(error) = up::up(workspace, &tools, &state, nodes) {
-        let logs = state.last_lines();
-        let error = error.context(format!("the cluster did not come up\n{logs}"));
-        return match down(&state, &tools) {
-            Ok(()) => Err(error),
-            Err(more) => Err(error.context(format!("and could not be stopped: {more:#}"))),
-        };
+    // Kubernetes' servers exit after a passing error and expect a supervisor to restart them, which this cluster lacks.
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let Err(error) = up::up(workspace, &tools, &state, nodes) else { return Ok(state) };
+        let failure = describe_failure(&state, &error);
+        if let Err(more) = down(&state, &tools) {
+            bail!("{failure}\nand it could not be stopped: {more:#}");
+        }
+        ensure!(attempts < STARTS, failure);
+        eprintln!("warning: {failure}\nstarting it again");
     }
-    Ok(state)
+}
+
+/// The cause comes first, because a summary keeps only the first lines of an error.
+fn describe_failure(state: &State, error: &anyhow::Error) -> String {
+    let exited = process::exited(state).unwrap_or_else(|error| vec![format!("unknown ({error:#})")]);
+    format!("the cluster did not come up: {error:#}\nprocesses that exited: {exited:?}\n{}", state.last_lines(&exited))
 }
 
 /// Brings images onto every node.
@@ -155,4 +166,28 @@ pub(crate) fn tag(state: &State, from: &str, to: &str) -> anyhow::Result<()> {
 /// Ends everything that was started and removes what it left.
 pub(crate) fn down(state: &State, tools: &Tools) -> anyhow::Result<()> {
     down::down(state, tools)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_failure_begins_with_its_cause_and_the_log_of_the_process_that_exited() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = State::at(dir.path());
+        fs::create_dir_all(state.processes()).unwrap();
+        fs::create_dir_all(dir.path().join("logs")).unwrap();
+        fs::write(state.log("containerd-0"), "serving\n").unwrap();
+        fs::write(state.log("kubelet-1"), "address in use\n").unwrap();
+        // No process has this ID and start time.
+        fs::write(state.processes().join("kubelet-1"), format!("{} never", std::process::id())).unwrap();
+        let failure = describe_failure(&state, &anyhow::anyhow!("2 of 3 are ready").context("timed out"));
+        let lines: Vec<&str> = failure.lines().collect();
+        assert_eq!(lines[0], "the cluster did not come up: timed out: 2 of 3 are ready");
+        assert_eq!(lines[1], r#"processes that exited: ["kubelet-1"]"#);
+        assert_eq!((lines[3], lines[5]), ("address in use", "serving"));
+    }
 }

@@ -120,12 +120,18 @@ pub(super) fn names(state: &State) -> anyhow::Result<Vec<String>> {
 /// coming up.
 pub(super) fn all_died(state: &State) -> anyhow::Result<bool> {
     let started = names(state)?;
-    for name in &started {
-        if living(state, name)?.is_some() {
-            return Ok(false);
+    Ok(!started.is_empty() && exited(state)? == started)
+}
+
+/// The names of the processes that have ended without being stopped.
+pub(super) fn exited(state: &State) -> anyhow::Result<Vec<String>> {
+    let mut exited = Vec::new();
+    for name in names(state)? {
+        if living(state, &name)?.is_none() {
+            exited.push(name);
         }
     }
-    Ok(!started.is_empty())
+    Ok(exited)
 }
 
 fn living(state: &State, name: &str) -> anyhow::Result<Option<Pid>> {

@@ -77,13 +77,14 @@ impl State {
         Ok(numbers)
     }
 
-    /// The end of every log: why a cluster did not come up.
-    pub(super) fn last_lines(&self) -> String {
+    /// The end of every log: why a cluster did not come up. The logs of the processes in `first` precede the others.
+    pub(super) fn last_lines(&self, first: &[String]) -> String {
         const LINES: usize = 8;
         let mut logs: Vec<PathBuf> = fs::read_dir(self.dir.join("logs"))
             .map(|entries| entries.filter_map(|entry| Some(entry.ok()?.path())).collect())
             .unwrap_or_default();
         logs.sort();
+        logs.sort_by_key(|log| first.iter().all(|name| self.log(name) != *log));
         let mut shown = String::new();
         for log in logs {
             let text = fs::read_to_string(&log).unwrap_or_default();
