@@ -4,12 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use tidemill_client::{
-    Client, ClientConfig, Queues, Settlement,
-    v1::{self, queues_client::QueuesClient},
-};
+use tidemill_client::{Client, ClientConfig, Queues, Settlement, v1};
 use tokio::{runtime::Handle, sync::mpsc, task::JoinSet};
-use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::{
     machine::job::PATIENCE,
@@ -17,7 +13,7 @@ use crate::{
 };
 
 pub(super) const MESSAGE_BYTES: usize = 1 << 10;
-/// Messages that are sent and not yet received, in the throughput case. It is also the credit of a stream.
+/// Messages that are sent and not yet received, in the throughput case.
 pub(super) const IN_FLIGHT: u32 = 4_000;
 const QUEUE: &str = "jobs";
 const WORKERS: u32 = 8;
@@ -32,17 +28,9 @@ pub(super) struct Timing {
     pub(super) measured: Duration,
 }
 
-/// How Tidemill's workers get their messages at a fixed rate.
-#[derive(Clone, Copy)]
-pub(crate) enum Receiving {
-    /// Several workers call `Receive`, as the Rust client does.
-    Polls,
-    /// One worker has a `ReceiveStream`, as the other libraries do. RabbitMQ's consumer works like this too.
-    Stream,
-}
-
-async fn connect(address: &str) -> anyhow::Result<Client> {
-    Ok(Client::connect(ClientConfig { timeout: PATIENCE, ..ClientConfig::new([address]) }).await?)
+async fn connect(address: &str) -> anyhow::Result<Queues> {
+    let config = ClientConfig { timeout: PATIENCE, ..ClientConfig::new([address]) };
+    Ok(Client::connect(config).await?.queues())
 }
 
 async fn create(queues: &Queues, name: &str) -> anyhow::Result<()> {
@@ -69,7 +57,7 @@ fn message(body: impl Into<Bytes>) -> v1::OutgoingMessage {
 
 /// Creates queues, and passes one message through each.
 pub(super) async fn create_and_use(address: &str, count: u32) -> anyhow::Result<()> {
-    let queues = connect(address).await?.queues();
+    let queues = connect(address).await?;
     let mut creators = JoinSet::new();
     for creator in 0..CREATORS {
         let queues = queues.clone();
@@ -90,7 +78,7 @@ pub(super) async fn create_and_use(address: &str, count: u32) -> anyhow::Result<
 
 /// Each worker sends its share of the messages in flight as one batch, and then receives and acknowledges as many.
 pub(super) async fn throughput(address: &str, timing: Timing) -> anyhow::Result<Printed> {
-    let queues = connect(address).await?.queues();
+    let queues = connect(address).await?;
     create(&queues, QUEUE).await?;
     let start = Instant::now() + timing.warmup;
     let measured = start..start + timing.measured;
@@ -117,77 +105,32 @@ pub(super) async fn throughput(address: &str, timing: Timing) -> anyhow::Result<
     Ok(Printed { records, seconds: timing.measured.as_secs_f64(), ..Printed::default() })
 }
 
-/// Reports the index of each message with the time of its arrival, or why the load has failed.
-type Events = mpsc::UnboundedSender<anyhow::Result<(u64, Instant)>>;
-
-fn report_arrivals(events: &Events, messages: &[v1::QueueMessage]) -> anyhow::Result<()> {
-    for message in messages {
-        let index = u64::from_be_bytes(*message.body.first_chunk().context("a short message")?);
-        // Nobody listens once the load is over.
-        events.send(Ok((index, Instant::now()))).ok();
-    }
-    Ok(())
-}
-
-async fn report_failure(events: Events, work: impl Future<Output = anyhow::Result<()>>) {
-    work.await.unwrap_or_else(|error| drop(events.send(Err(error))));
-}
-
-async fn poll(queues: Queues, events: Events) -> anyhow::Result<()> {
-    while !events.is_closed() {
-        let messages = queues.receive(QUEUE, 100, WAIT).await?.messages;
-        report_arrivals(&events, &messages)?;
-        acknowledge(&queues, QUEUE, messages).await?;
-    }
-    Ok(())
-}
-
-/// Acknowledges each response while it waits for the next, and then grants its credit again.
-async fn stream(client: Client, address: String, events: Events) -> anyhow::Result<()> {
-    let (credits, requests) = mpsc::unbounded_channel();
-    credits.send(v1::ReceiveStreamRequest {
-        queue: QUEUE.to_owned(),
-        credit: IN_FLIGHT,
-        ..Default::default()
-    })?;
-    let mut stub = QueuesClient::new(client.open_connection(&address)?);
-    let mut responses = stub.receive_stream(UnboundedReceiverStream::new(requests)).await?.into_inner();
-    loop {
-        let messages = responses.message().await?.context("the stream ended")?.messages;
-        report_arrivals(&events, &messages)?;
-        let (queues, credits) = (client.queues(), credits.clone());
-        tokio::spawn(report_failure(events.clone(), async move {
-            let credit = u32::try_from(messages.len())?;
-            acknowledge(&queues, QUEUE, messages).await?;
-            Ok(credits.send(v1::ReceiveStreamRequest { credit, ..Default::default() })?)
-        }));
-    }
-}
-
 /// Sends single messages at `rate`. A latency lasts from when a message was due until a worker has it.
-pub(super) async fn latency(
-    address: &str,
-    rate: u64,
-    receiving: Receiving,
-    timing: Timing,
-) -> anyhow::Result<Printed> {
-    let client = connect(address).await?;
-    let queues = client.queues();
+pub(super) async fn latency(address: &str, rate: u64, timing: Timing) -> anyhow::Result<Printed> {
+    let queues = connect(address).await?;
     create(&queues, QUEUE).await?;
     let begin = Instant::now();
     let due = move |index: u64| begin + Duration::from_nanos(index * 1_000_000_000 / rate);
     let total = (timing.warmup + timing.measured).as_secs() * rate;
-    let (events, mut received) = mpsc::unbounded_channel();
+    let (events, mut received) = mpsc::unbounded_channel::<anyhow::Result<(u64, Duration)>>();
     let mut workers = JoinSet::new();
-    match receiving {
-        Receiving::Polls => {
-            for _ in 0..WORKERS {
-                workers.spawn(report_failure(events.clone(), poll(queues.clone(), events.clone())));
-            }
-        }
-        Receiving::Stream => {
-            workers.spawn(report_failure(events.clone(), stream(client, address.to_owned(), events.clone())));
-        }
+    for _ in 0..WORKERS {
+        let (queues, events) = (queues.clone(), events.clone());
+        workers.spawn(async move {
+            let work = async {
+                while !events.is_closed() {
+                    let messages = queues.receive(QUEUE, 100, WAIT).await?.messages;
+                    for message in &messages {
+                        let index =
+                            u64::from_be_bytes(*message.body.first_chunk().context("a short message")?);
+                        events.send(Ok((index, due(index).elapsed()))).ok();
+                    }
+                    acknowledge(&queues, QUEUE, messages).await?;
+                }
+                Ok(())
+            };
+            work.await.unwrap_or_else(|error| drop(events.send(Err(error))));
+        });
     }
     // A thread paces the sends, because tokio's timers would add up to a millisecond to each.
     let runtime = Handle::current();
@@ -196,18 +139,20 @@ pub(super) async fn latency(
             std::thread::sleep(due(index).saturating_duration_since(Instant::now()));
             let mut body = index.to_be_bytes().to_vec();
             body.resize(MESSAGE_BYTES, b'x');
-            let queues = queues.clone();
-            runtime.spawn(report_failure(events.clone(), async move {
-                send(&queues, QUEUE, vec![message(body)]).await
-            }));
+            let (queues, events) = (queues.clone(), events.clone());
+            runtime.spawn(async move {
+                send(&queues, QUEUE, vec![message(body)])
+                    .await
+                    .unwrap_or_else(|error| drop(events.send(Err(error))));
+            });
         }
     });
     let mut micros = Vec::new();
     for _ in 0..total {
         let event = tokio::time::timeout(PATIENCE, received.recv()).await.ok().flatten();
-        let (index, arrival) = event.context("a message was not delivered")??;
+        let (index, latency) = event.context("a message was not delivered")??;
         if due(index) >= begin + timing.warmup {
-            micros.push(u64::try_from(arrival.duration_since(due(index)).as_micros())?);
+            micros.push(u64::try_from(latency.as_micros())?);
         }
     }
     Ok(Printed { latency_us: Some(Latency::of(micros)?), ..Printed::default() })

@@ -4,25 +4,18 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 
-pub(crate) use super::native_queues::Receiving;
 use super::native_queues::{self, IN_FLIGHT, MESSAGE_BYTES, Timing};
 use crate::{args::Args, outcome::Printed, system::Running};
 
 /// Measures latency at `rate`, or throughput if that is 0. Tidemill must be empty; a peer gets a new queue named `peer_queue`.
-pub(crate) fn load(
-    args: &Args,
-    running: &Running,
-    peer_queue: &str,
-    rate: u64,
-    receiving: Receiving,
-) -> anyhow::Result<Printed> {
+pub(crate) fn load(args: &Args, running: &Running, peer_queue: &str, rate: u64) -> anyhow::Result<Printed> {
     let timing = Timing { warmup: args.time(), measured: args.time() };
     if running.has_java_client() {
         peer_load(running, peer_queue, rate, timing)
     } else if rate == 0 {
         Runtime::new()?.block_on(native_queues::throughput(&running.address, timing))
     } else {
-        Runtime::new()?.block_on(native_queues::latency(&running.address, rate, receiving, timing))
+        Runtime::new()?.block_on(native_queues::latency(&running.address, rate, timing))
     }
 }
 

@@ -7,8 +7,7 @@ use crate::{
     args::Args,
     load::{
         amqp::{self, Target},
-        perf_test,
-        queues::{self, Receiving},
+        perf_test, queues,
     },
     machine::{disk, files},
     outcome::as_f64,
@@ -21,21 +20,14 @@ pub(super) const METHOD: &str = "One queue with three synced replicas, and messa
     unconfirmed messages and a prefetch of 1,000. In the other rows each system has its own client, and 4,000 messages are in flight at \
     full speed. Tidemill's client sends and acknowledges 500 at once. RabbitMQ's acknowledges 500 at once and pipelines its sends, \
     because AMQP has no batch for them. At 1,000/s, the own clients acknowledge each message at once. Tidemill then has eight \
-    workers that poll, or one with a stream. RabbitMQ pushes messages to one consumer in both rows.";
+    workers that poll, and RabbitMQ pushes messages to one consumer.";
 
-#[derive(Clone, Copy)]
-enum Client {
-    PerfTest,
-    Own(Receiving),
-}
-
-/// A name, the client, and messages per second or 0 for full speed.
-const CASES: [(&str, Client, u64); 5] = [
-    ("PerfTest, publish to delivery at 1,000/s", Client::PerfTest, TRICKLE),
-    ("Own client, send to delivery at 1,000/s", Client::Own(Receiving::Polls), TRICKLE),
-    ("Own client with a stream, send to delivery at 1,000/s", Client::Own(Receiving::Stream), TRICKLE),
-    ("PerfTest", Client::PerfTest, 0),
-    ("Own client", Client::Own(Receiving::Polls), 0),
+/// A name, whether PerfTest is the client, and messages per second or 0 for full speed.
+const CASES: [(&str, bool, u64); 4] = [
+    ("PerfTest, publish to delivery at 1,000/s", true, TRICKLE),
+    ("Own client, send to delivery at 1,000/s", false, TRICKLE),
+    ("PerfTest", true, 0),
+    ("Own client", false, 0),
 ];
 
 /// RabbitMQ is started once, and gets a new queue for each load. Tidemill is started for each.
@@ -43,12 +35,12 @@ pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     let jars = system::maven_packages(args, "perf-test")?;
     let rabbit = amqp::start_rabbitmq(args, &jars)?;
     for rate in [0, TRICKLE] {
-        queues::load(args, &rabbit.running, &format!("warm-up-{rate}"), rate, Receiving::Stream)
+        queues::load(args, &rabbit.running, &format!("warm-up-{rate}"), rate)
             .context("cannot warm up RabbitMQ's client")?;
     }
-    for (index, (case, client, rate)) in (0..args.rounds()).flat_map(|_| CASES).enumerate() {
+    for (index, (case, is_perf_test, rate)) in (0..args.rounds()).flat_map(|_| CASES).enumerate() {
         let queue = format!("load-{index}");
-        let run = |target: &Target<'_>| load(args, target, &queue, client, rate);
+        let run = |target: &Target<'_>| load(args, target, &queue, is_perf_test, rate);
         let ours = amqp::start_tidemill(args, &jars).and_then(|target| run(&target));
         sheet.add(case, OURS, ours)?;
         sheet.add(case, "RabbitMQ", run(&rabbit))?;
@@ -56,23 +48,23 @@ pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn load(args: &Args, target: &Target<'_>, queue: &str, client: Client, rate: u64) -> anyhow::Result<Figures> {
+fn load(
+    args: &Args,
+    target: &Target<'_>,
+    queue: &str,
+    is_perf_test: bool,
+    rate: u64,
+) -> anyhow::Result<Figures> {
     files::synced(&args.data)?;
     if rate > 0 {
         disk::settle(&args.data)?;
     }
-    let (per_second, latency_ms) = match client {
-        Client::PerfTest => {
-            let measured = perf_test::measure(target, queue, rate)?;
-            (measured.received, measured.latency_ms)
-        }
-        Client::Own(receiving) => {
-            let printed = queues::load(args, &target.running, queue, rate, receiving)?;
-            (
-                as_f64(printed.records) / printed.seconds,
-                printed.latency_us.map(|us| (us.p50 / 1e3, us.p99 / 1e3)),
-            )
-        }
+    let (per_second, latency_ms) = if is_perf_test {
+        let measured = perf_test::measure(target, queue, rate)?;
+        (measured.received, measured.latency_ms)
+    } else {
+        let printed = queues::load(args, &target.running, queue, rate)?;
+        (as_f64(printed.records) / printed.seconds, printed.latency_us.map(|us| (us.p50 / 1e3, us.p99 / 1e3)))
     };
     if rate == 0 {
         return Ok(vec![("messages/s", per_second)]);
