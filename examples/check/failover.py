@@ -61,7 +61,7 @@ def choose_victim(cluster: Cluster) -> str:
         owners[:] = [p["ownerName"] for p in cluster.cli_json("topic", "describe", TOPIC)["partitions"]]
         return all(owners)
 
-    # A second description could come from a broker that does not know the owners yet.
+    # A later description may lack an owner again, so this keeps the one that it has checked.
     wait_until("an owner for every partition", all_are_owned)
     return Counter(owners).most_common(1)[0][0]
 
