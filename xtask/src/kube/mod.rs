@@ -136,7 +136,10 @@ pub(crate) fn up(workspace: &Workspace, nodes: u8) -> anyhow::Result<State> {
 /// The cause comes first, because a summary keeps only the first lines of an error.
 fn describe_failure(state: &State, error: &anyhow::Error) -> String {
     let exited = process::exited(state).unwrap_or_else(|error| vec![format!("unknown ({error:#})")]);
-    format!("the cluster did not come up: {error:#}\nprocesses that exited: {exited:?}\n{}", state.last_lines(&exited))
+    format!(
+        "the cluster did not come up: {error:#}\nprocesses that exited: {exited:?}\n{}",
+        state.last_lines(&exited)
+    )
 }
 
 /// Brings images onto every node.
