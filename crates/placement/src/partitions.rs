@@ -108,21 +108,34 @@ pub fn plan_with_pins(
         .collect()
 }
 
-/// How many of `count` partitions each broker gets. Each one goes to the broker with the lowest load; among equals, to the one that
-/// would otherwise have to give most away.
+/// How many of `partitions` each broker gets. Each one goes to the broker with the lowest load. Among equals, it goes to one whose
+/// zone still lacks room for the partitions that are at home there, and then to the one that would otherwise have to give most away.
 fn quotas(
     load: &BTreeMap<MemberId, usize>,
     homes: &BTreeMap<MemberId, Vec<&PartitionView>>,
-    count: usize,
+    partitions: &[&PartitionView],
+    zones: &Homes<'_>,
 ) -> BTreeMap<MemberId, usize> {
+    let mut lacking: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    for home in partitions.iter().filter_map(|p| zones.partitions.get(&p.id)) {
+        *lacking.entry(Some(home.zone)).or_default() += 1;
+    }
     // At equal load, the broker with the highest total so far has the largest surplus.
     let total = |b: &MemberId, load: usize| Reverse(load + homes.get(b).map_or(0, Vec::len));
-    let mut next: BTreeSet<_> = load.iter().map(|(b, load)| (*load, total(b, *load), *b)).collect();
-    let mut quota = BTreeMap::new();
-    for _ in 0..count {
-        let Some((load, total, b)) = next.pop_first() else { break };
+    let mut next: BTreeSet<_> = load.iter().map(|(b, load)| (*load, false, total(b, *load), *b)).collect();
+    let (mut quota, mut left) = (BTreeMap::new(), partitions.len());
+    while left > 0
+        && let Some((load, zone_has_room, total, b)) = next.pop_first()
+    {
+        let lacks = lacking.entry(zones.zones.of_broker(b)).or_default();
+        // A zone fills up while its brokers wait in the set, so a broker falls behind its equals only when its turn comes.
+        if *lacks == 0 && !zone_has_room {
+            next.insert((load, true, total, b));
+            continue;
+        }
+        (*lacks, left) = (lacks.saturating_sub(1), left - 1);
         *quota.entry(b).or_default() += 1;
-        next.insert((load + 1, total, b));
+        next.insert((load + 1, zone_has_room, total, b));
     }
     quota
 }
@@ -142,7 +155,7 @@ fn balance(
             None => homeless.push(p),
         }
     }
-    let quota = quotas(load, &homes, partitions.len());
+    let quota = quotas(load, &homes, partitions, zones);
 
     let mut wanted: BTreeMap<PartitionId, MemberId> = BTreeMap::new();
     for (b, mut at_home) in homes {
@@ -271,16 +284,35 @@ mod tests {
         panic!("the plans do not end");
     }
 
+    fn at_home(partitions: &[PartitionView], homes: &Homes<'_>) -> usize {
+        let zone = |p: &PartitionView| homes.zones.of_broker(p.assigned.unwrap());
+        partitions.iter().filter(|p| zone(p) == Some(homes.partitions[&p.id].zone)).count()
+    }
+
     fn all_are_home(partitions: &[PartitionView], homes: &Homes<'_>) -> bool {
-        partitions
-            .iter()
-            .all(|p| homes.zones.of_broker(p.assigned.unwrap()) == Some(homes.partitions[&p.id].zone))
+        at_home(partitions, homes) == partitions.len()
+    }
+
+    /// The most partitions that can be at home, over every choice of the brokers that get one more than the others.
+    fn most_at_home(brokers: u8, homes: &Homes<'_>) -> usize {
+        let (each, extra) =
+            (homes.partitions.len() / usize::from(brokers), homes.partitions.len() % usize::from(brokers));
+        let in_zone = |zone: &str, chosen: u32| {
+            let there = (0..brokers).filter(|n| homes.zones.of_broker(id(*n)) == Some(zone));
+            let room: usize = there.map(|n| each + usize::from(chosen & (1 << n) != 0)).sum();
+            room.min(homes.partitions.values().filter(|home| home.zone == zone).count())
+        };
+        let choices = (0..1u32 << brokers).filter(|chosen| chosen.count_ones() as usize == extra);
+        choices.map(|chosen| ["a", "b", "c"].iter().map(|zone| in_zone(zone, chosen)).sum()).max().unwrap()
     }
 
     #[test]
     fn owners_return_to_their_zones_after_a_rolling_restart() {
-        for brokers in [3, 6] {
-            let (homes, mut partitions) = zoned(brokers, &[12, 6, 1, 1, 1, 3]);
+        // With 20 partitions, some brokers own one more than the others.
+        for (brokers, sizes) in
+            [(3, &[12, 6, 1, 1, 1, 3][..]), (6, &[12, 6, 1, 1, 1, 3]), (3, &[12, 8]), (6, &[12, 8])]
+        {
+            let (homes, mut partitions) = zoned(brokers, sizes);
             converge(0..brokers, &mut partitions, &homes);
             for down in 0..brokers {
                 assert!(all_are_home(&partitions, &homes));
@@ -307,7 +339,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn plans_with_zones_end_and_keep_the_balance(
+        fn plans_with_zones_end_with_as_many_at_home_as_the_balance_allows(
             brokers in 3u8..8,
             sizes in proptest::collection::vec(1u32..20, 1..5),
             owners in proptest::collection::vec(0u8..8, 80),
@@ -317,9 +349,7 @@ mod tests {
                 p.assigned = Some(id(owner));
             }
             converge(0..brokers, &mut partitions, &homes);
-            if brokers == 3 && sizes.iter().all(|size| size.is_multiple_of(3)) {
-                prop_assert!(all_are_home(&partitions, &homes));
-            }
+            prop_assert_eq!(at_home(&partitions, &homes), most_at_home(brokers, &homes));
         }
     }
 
