@@ -216,7 +216,8 @@ impl Scenario {
     /// Changes and resets settings of a held object. None of those requests confirms its `limit`.
     async fn change_others(&mut self, run: &Run, object: Object, limit: Setting) -> Result<()> {
         for _ in 0..3 {
-            let (key, value) = object.draw(&mut self.rng, &[limit.key()]);
+            // The topics have one copy, so a reset of `ackQuorum` to its default of 2 is rejected.
+            let (key, value) = object.draw(&mut self.rng, &[limit.key(), "ackQuorum"]);
             let result = object.set(&run.client, key, &value).await;
             self.trace.line(format_args!("restore: {object:?} gets {key}={value}: {result:?}"));
             if result.is_ok() {
