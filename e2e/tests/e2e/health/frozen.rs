@@ -33,7 +33,10 @@ pub(super) fn frozen_brokers_and_bookies_are_named_while_their_sessions_last() -
     }
     cluster.becomes_healthy()?;
 
-    let frozen = ["broker-1", "bookie-1", "bookie-2"];
+    // The broker with the lowest ID reports the cluster's findings as metrics for as long as its session lasts.
+    let other = if cluster.id("broker-0")? < cluster.id("broker-1")? { "broker-1" } else { "broker-0" };
+    cluster.asked_last = Some(other);
+    let frozen = [other, "bookie-1", "bookie-2"];
     cluster.signal(&frozen, Signal::STOP)?;
     for partition in 0..2 {
         let written =
@@ -42,7 +45,7 @@ pub(super) fn frozen_brokers_and_bookies_are_named_while_their_sessions_last() -
     }
     // The command waits for the owners, so it may time out.
     cluster.attempt("topic create later --partitions 2 --timeout 1s", "")?;
-    let broker = cluster.address("broker-1")?.to_string();
+    let broker = cluster.address(other)?.to_string();
     cluster.names(
         USUAL,
         &[

@@ -24,6 +24,8 @@ pub(crate) struct Members {
     pub(crate) env: Vec<(&'static str, &'static str)>,
     /// Replaces the binary under test for commands, and for the members that are started next.
     pub(crate) binary: Option<PathBuf>,
+    /// The broker that commands ask only after the others.
+    pub(crate) asked_last: Option<&'static str>,
 }
 
 impl Members {
@@ -34,6 +36,7 @@ impl Members {
             running: BTreeMap::new(),
             env: Vec::new(),
             binary: None,
+            asked_last: None,
         })
     }
 
@@ -127,7 +130,14 @@ impl Members {
         Ok(())
     }
 
-    /// The UUID of a bookie.
+    /// The gRPC and HTTP addresses of the running brokers, in the order in which they are asked.
+    fn brokers(&self) -> impl Iterator<Item = (SocketAddr, SocketAddr)> {
+        let mut names: Vec<_> = self.running.keys().filter(|name| name.starts_with("broker-")).collect();
+        names.sort_by_key(|name| Some(name.as_str()) == self.asked_last);
+        names.into_iter().map(|name| self.addresses[name])
+    }
+
+    /// The UUID of a bookie or broker.
     pub(crate) fn id(&self, name: &str) -> Result<String> {
         let members = self.json("cluster members")?;
         let member = members.as_array().into_iter().flatten().find(|member| member["name"] == name);
@@ -137,16 +147,14 @@ impl Members {
 
 impl Cli for Members {
     fn run(&self, args: &[&str], input: &str) -> Result<Finished> {
-        let brokers = self.running.keys().filter(|name| name.starts_with("broker-"));
-        let servers: Vec<String> = brokers.map(|name| self.addresses[name].0.to_string()).collect();
+        let servers: Vec<String> = self.brokers().map(|(grpc, _)| grpc.to_string()).collect();
         let server = format!("--server={}", servers.join(","));
         let flag = (!servers.is_empty()).then_some(server.as_str());
         run(self.program()?.args(flag).args(args), input.as_bytes(), LIMIT)
     }
 
     fn broker_pages(&self) -> Vec<SocketAddr> {
-        let brokers = self.running.keys().filter(|name| name.starts_with("broker-"));
-        brokers.map(|name| self.addresses[name].1).collect()
+        self.brokers().map(|(_, http)| http).collect()
     }
 
     fn logs(&self) -> String {
