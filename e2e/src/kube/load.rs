@@ -29,7 +29,7 @@ pub struct Load {
 }
 
 /// What producers and readers met. Nothing was lost, doubled or out of order, or there would be no such value.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Carried {
     /// Runs of `tidemill verify`, each with a topic of its own.
     pub runs: usize,
@@ -37,6 +37,8 @@ pub struct Carried {
     pub records: u64,
     /// From sending to the slowest acknowledgement.
     pub slowest: Duration,
+    /// How long its run had lasted when that record was sent.
+    pub slowest_sent: Duration,
 }
 
 impl Load {
@@ -101,14 +103,19 @@ impl Load {
 
 impl Carried {
     fn of(reports: &[Value]) -> Result<Self> {
-        let mut carried = Carried { runs: reports.len(), records: 0, slowest: Duration::ZERO };
+        let mut carried = Carried { runs: reports.len(), ..Carried::default() };
         for run in reports {
             let failed = ["notWritten", "outcomeUnknown"].map(|key| run[key].as_u64());
             ensure!(failed == [Some(0); 2], "records failed: {run:#}");
             carried.records += run["acknowledged"].as_u64().unwrap_or_default();
-            let slowest =
-                run["slowestAcknowledgementSeconds"].as_f64().context("no slowest acknowledgement")?;
-            carried.slowest = carried.slowest.max(Duration::from_secs_f64(slowest));
+            let seconds = |key: &str| {
+                run[key].as_f64().map(Duration::from_secs_f64).with_context(|| format!("no {key}"))
+            };
+            let slowest = seconds("slowestAcknowledgementSeconds")?;
+            if slowest > carried.slowest {
+                carried.slowest = slowest;
+                carried.slowest_sent = seconds("slowestAcknowledgementSentAtSeconds")?;
+            }
         }
         Ok(carried)
     }
@@ -123,10 +130,11 @@ impl Drop for Load {
 
 impl fmt::Display for Carried {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let slowest = self.slowest.as_secs_f64();
+        let (slowest, sent) = (self.slowest.as_secs_f64(), self.slowest_sent.as_secs_f64());
         write!(
             f,
-            "{} records acknowledged in {} runs, none failed, no violation, slowest acknowledgement {slowest:.2} s",
+            "{} records acknowledged in {} runs, none failed, no violation, slowest acknowledgement {slowest:.2} s, \
+             sent {sent:.1} s into its run",
             self.records, self.runs
         )
     }
