@@ -14,7 +14,7 @@ const SHORT: &[&[&str]] = &[
     &["--deletion", "--seeds", "0"],
     &["--packing", "--seeds", "0"],
     &["--restore", "--seeds", "0"],
-    &["--erasure", "--seed", "1"],
+    &["--erasure", "--seeds", "0"],
     &["--mirror", "--seed", "1"],
     &["--overload", "--seed", "1"],
     &["--rebuild", "--seed", "1"],

@@ -68,8 +68,9 @@ impl Reader<'_> {
         match event {
             Event::Batch(batch) => {
                 let view = self.views.entry(batch.source.partition).or_default();
-                // Compaction puts batches of one second together: they get the latest of their times.
-                let append_time = if self.topic.keys > 0 { 0 } else { batch.append_time };
+                // A rewrite puts batches of one second together: they get the latest of their times.
+                let is_rewritten = self.topic.keys > 0 || self.topic.is_erased;
+                let append_time = batch.append_time.div_euclid(if is_rewritten { 1_000 } else { 1 });
                 for r in batch.records {
                     let body = record::recognise(&r, self.topic.keys, self.topic.padding);
                     view.seen.push(Seen { offset: r.offset, body, digest: record::digest(&r, append_time) });

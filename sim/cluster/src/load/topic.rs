@@ -21,6 +21,8 @@ pub struct Topic {
     pub kept_bytes: u64,
     /// Zero bytes that follow each value.
     pub padding: usize,
+    /// Whether its ledgers are rewritten to erase deleted records.
+    pub is_erased: bool,
 }
 
 /// Name of the topic that keeps everything.
@@ -37,9 +39,17 @@ impl Topic {
             keys: 0,
             kept_bytes: 0,
             padding: 0,
+            is_erased: false,
         };
         let changelog = Self { name: "changelog", partitions: 1, producers: 1, keys: plan.keys, ..plain };
-        let kept = Self { name: "kept", partitions: 1, producers: 1, kept_bytes: plan.kept_bytes, ..plain };
+        let kept = Self {
+            name: "kept",
+            partitions: 1,
+            producers: 1,
+            kept_bytes: plan.kept_bytes,
+            is_erased: plan.erasure,
+            ..plain
+        };
         let mut all = vec![plain];
         all.extend((plan.keys > 0).then_some(changelog));
         all.extend((plan.kept_bytes > 0).then_some(kept));

@@ -19,8 +19,15 @@ use tokio_util::sync::CancellationToken;
 use super::{Topic, Views, ns, offsets, read, record};
 use crate::{settle::PATIENCE, trace::Trace};
 
-const SOURCE: Topic =
-    Topic { name: "transactional", partitions: 3, producers: 2, keys: 0, kept_bytes: 0, padding: 0 };
+const SOURCE: Topic = Topic {
+    name: "transactional",
+    partitions: 3,
+    producers: 2,
+    keys: 0,
+    kept_bytes: 0,
+    padding: 0,
+    is_erased: false,
+};
 const COPY: Topic = Topic { name: "copied", ..SOURCE };
 const ROUTE: Route = Route { source: SOURCE.name, target: COPY.name, group: "copiers", id: "copier" };
 const PAUSE: Duration = Duration::from_millis(400);

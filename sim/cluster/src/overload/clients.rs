@@ -26,8 +26,15 @@ use crate::{
     trace::Trace,
 };
 
-const STEADY: Topic =
-    Topic { name: "steady", partitions: 12, producers: 2, keys: 0, kept_bytes: 0, padding: 24 << 10 };
+const STEADY: Topic = Topic {
+    name: "steady",
+    partitions: 12,
+    producers: 2,
+    keys: 0,
+    kept_bytes: 0,
+    padding: 24 << 10,
+    is_erased: false,
+};
 const BURST: Topic = Topic { name: "burst", partitions: 1, producers: 8, padding: 40 << 10, ..STEADY };
 /// What each producer of [`BURST`] sends.
 const BURST_BYTES: u64 = 1_300 << 10;

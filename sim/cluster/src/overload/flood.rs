@@ -17,7 +17,15 @@ use crate::{
     settle::PATIENCE,
 };
 
-const TOPIC: Topic = Topic { name: "flood", partitions: 1, producers: 0, keys: 0, kept_bytes: 0, padding: 0 };
+const TOPIC: Topic = Topic {
+    name: "flood",
+    partitions: 1,
+    producers: 0,
+    keys: 0,
+    kept_bytes: 0,
+    padding: 0,
+    is_erased: false,
+};
 const PUBLISHERS: u32 = 24;
 const RECORD_BYTES: u32 = 240 << 10;
 /// What the flood writes. Each record is charged twice, which together exceeds the pool of `Publish` requests.

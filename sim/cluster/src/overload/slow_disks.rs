@@ -131,7 +131,8 @@ impl SlowDisks {
             .admin()
             .create_topic(name, partitions, config.map(|(key, value)| (key.to_owned(), value)), true)
             .await?;
-        let topic = Topic { name, partitions, producers: 1, keys: 0, kept_bytes: 0, padding: 0 };
+        let topic =
+            Topic { name, partitions, producers: 1, keys: 0, kept_bytes: 0, padding: 0, is_erased: false };
         let mut load = Load::new(topic, &cluster.trace);
         load.start_steady(client);
         Ok(load)

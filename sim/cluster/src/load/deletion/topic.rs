@@ -28,7 +28,8 @@ pub(super) struct Log {
 impl Log {
     /// The topic is compacted if it has `keys`.
     pub(super) fn new(name: &'static str, keys: u64) -> Self {
-        let topic = Topic { name, partitions: 1, producers: 1, keys, kept_bytes: 0, padding: 0 };
+        let topic =
+            Topic { name, partitions: 1, producers: 1, keys, kept_bytes: 0, padding: 0, is_erased: false };
         Self { topic, written: Default::default() }
     }
 

@@ -26,8 +26,15 @@ use super::{Topic, Views};
 use crate::{faults::Requests, trace::Trace};
 
 /// Written by idempotent producers.
-const ORDERS: Topic =
-    Topic { name: "app-orders", partitions: 2, producers: 0, keys: 0, kept_bytes: 0, padding: 0 };
+const ORDERS: Topic = Topic {
+    name: "app-orders",
+    partitions: 2,
+    producers: 0,
+    keys: 0,
+    kept_bytes: 0,
+    padding: 0,
+    is_erased: false,
+};
 /// Written in transactions. With one partition, only one of the two brokers owns any of it.
 const PAYMENTS: Topic = Topic { name: "app-payments", partitions: 1, ..ORDERS };
 /// Matches both.

@@ -29,8 +29,15 @@ use crate::{
 };
 
 /// Each transaction writes the same record to both partitions.
-const INPUT: Topic =
-    Topic { name: "restore-input", partitions: 2, producers: 1, keys: 0, kept_bytes: 0, padding: 0 };
+const INPUT: Topic = Topic {
+    name: "restore-input",
+    partitions: 2,
+    producers: 1,
+    keys: 0,
+    kept_bytes: 0,
+    padding: 0,
+    is_erased: false,
+};
 const COPY: Topic = Topic { name: "restore-copy", ..INPUT };
 const ROUTE: Route =
     Route { source: INPUT.name, target: COPY.name, group: "restore-copiers", id: "restore-copier" };
