@@ -64,7 +64,7 @@ class Role:
     """A behaviour, and how many clients have it."""
 
     name: str
-    run_round: Callable[["Client"], None]
+    run_round: Callable[[Client], None]
     count: int
     # The number of clients in a round, such as 2 for a producer and its consumer.
     size: int = 1

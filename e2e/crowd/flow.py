@@ -88,7 +88,7 @@ class Flow:
         return self.open and bool(self._pending) and time.monotonic() - self._last_change < WAIT_LIMIT_SECONDS
 
     @contextmanager
-    def receivers(self, receivers: Sequence["Receiver"]) -> Iterator[None]:
+    def receivers(self, receivers: Sequence[Receiver]) -> Iterator[None]:
         """Run receivers from before the block until all messages have arrived."""
         threads = [threading.Thread(target=self._receive, args=[receive], daemon=True) for receive in receivers]
         for thread in threads:
@@ -110,7 +110,7 @@ class Flow:
             for thread in threads:
                 thread.join()
 
-    def _receive(self, receive: "Receiver") -> None:
+    def _receive(self, receive: Receiver) -> None:
         while self.open:
             try:
                 receive(self)

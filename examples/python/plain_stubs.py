@@ -6,14 +6,11 @@ Usage: plain_stubs.py SERVER TOPIC GROUP VALUE...
 import sys
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 import grpc
 from tidemill.v1.common_pb2 import Publisher, Record
 from tidemill.v1.messages_pb2 import CommitRequest, ConsumeRequest, InitPublisherRequest, PublishRequest
 from tidemill.v1.messages_pb2_grpc import MessagesStub
-
-T = TypeVar("T")
 
 RETRY_SECONDS = 120
 CHANNEL_OPTIONS = [
@@ -29,7 +26,7 @@ class RetryableError(Exception):
     """Some records of a request have failed, and a retry can help."""
 
 
-def retry(attempt: Callable[[], T]) -> T:
+def retry[T](attempt: Callable[[], T]) -> T:
     deadline = time.monotonic() + RETRY_SECONDS
     while True:
         try:
