@@ -15,12 +15,12 @@
     <dependency>
       <groupId>com.puppycrawl.tools</groupId>
       <artifactId>checkstyle</artifactId>
-      <version>12.3.1</version>
+      <version>14.6.0</version>
     </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-sdk-testing</artifactId>
-      <version>1.68.0</version>
+      <version>1.69.1</version>
     </dependency>
   </dependencies>
 
@@ -29,7 +29,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <id>checkstyle</id>
@@ -65,7 +65,7 @@
                 <artifactItem>
                   <groupId>com.google.googlejavaformat</groupId>
                   <artifactId>google-java-format</artifactId>
-                  <version>1.28.0</version>
+                  <version>2.0.0</version>
                   <classifier>all-deps</classifier>
                   <destFileName>format.jar</destFileName>
                 </artifactItem>

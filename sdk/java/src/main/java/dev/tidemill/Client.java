@@ -112,10 +112,9 @@ public final class Client implements AutoCloseable {
   public Subscription consume(ConsumeOptions options, Handler<Received> handler) {
     Objects.requireNonNull(handler, "handler");
     options.checkForConsumer(false);
-    return lifecycle.start(
-        signal ->
-            new GroupConsumer(
-                services, signal, options, Calls.ofRecords(services, signal, options, handler)));
+    return lifecycle.start(signal ->
+        new GroupConsumer(
+            services, signal, options, Calls.ofRecords(services, signal, options, handler)));
   }
 
   /**
@@ -128,10 +127,9 @@ public final class Client implements AutoCloseable {
   public Subscription consumeBatches(ConsumeOptions options, Handler<List<Received>> handler) {
     Objects.requireNonNull(handler, "handler");
     options.checkForConsumer(true);
-    return lifecycle.start(
-        signal ->
-            new GroupConsumer(
-                services, signal, options, Calls.ofLists(services, signal, options, handler)));
+    return lifecycle.start(signal ->
+        new GroupConsumer(
+            services, signal, options, Calls.ofLists(services, signal, options, handler)));
   }
 
   /**

@@ -16,18 +16,17 @@ public final class Subscription implements AutoCloseable {
   }
 
   void start(Runnable loop, Consumer<Subscription> onEnd) {
-    Threads.run(
-        () -> {
-          try {
-            run(loop);
-            done.complete(null);
-          } catch (RuntimeException | Error failure) {
-            Log.error("the subscription has ended with an error", failure);
-            done.completeExceptionally(failure);
-          } finally {
-            onEnd.accept(this);
-          }
-        });
+    Threads.run(() -> {
+      try {
+        run(loop);
+        done.complete(null);
+      } catch (RuntimeException | Error failure) {
+        Log.error("the subscription has ended with an error", failure);
+        done.completeExceptionally(failure);
+      } finally {
+        onEnd.accept(this);
+      }
+    });
   }
 
   private void run(Runnable loop) {

@@ -270,11 +270,10 @@ final class Worker implements Runnable {
   /** Returns unstarted messages to the queue, without waiting. */
   private void giveBack(List<Lease> leases) {
     if (!leases.isEmpty()) {
-      Threads.run(
-          () -> {
-            guarded(() -> keeper.giveBack(leases));
-            forget(leases);
-          });
+      Threads.run(() -> {
+        guarded(() -> keeper.giveBack(leases));
+        forget(leases);
+      });
     }
   }
 

@@ -86,9 +86,8 @@ class ClusterTest {
     var options =
         ConsumeOptions.topics("orders")
             .group("billing")
-            .onError(
-                (record, error, attempt) ->
-                    attempt < 2 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.STOP);
+            .onError((record, error, attempt) ->
+                attempt < 2 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.STOP);
     Subscription consumer =
         client.consume(
             options,

@@ -84,9 +84,8 @@ class ConsumerTest {
 
   @Test
   void anErrorCallbackSeesAllAttemptsAtARecordBeforeAnyOther() throws Exception {
-    options.onError(
-        (record, error, attempt) ->
-            attempt < 6 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.SKIP);
+    options.onError((record, error, attempt) ->
+        attempt < 6 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.SKIP);
     client.consume(options, this::handle);
     FakeStream stream = broker.streams.take().assign(2);
     stream.deliver(0, 0, "bad");
@@ -213,9 +212,8 @@ class ConsumerTest {
 
   @Test
   void theErrorCallbackSkipsARecordOrStopsBeforeIt() throws Exception {
-    options.onError(
-        (record, error, attempt) ->
-            record.offset() == 0 ? ConsumeOptions.Decision.SKIP : ConsumeOptions.Decision.STOP);
+    options.onError((record, error, attempt) ->
+        record.offset() == 0 ? ConsumeOptions.Decision.SKIP : ConsumeOptions.Decision.STOP);
     Subscription consumer = client.consume(options, this::handle);
     FakeStream stream = broker.streams.take().assign(1);
     stream.deliver(0, 0, "bad", "a", "bad", "b");

@@ -25,13 +25,12 @@ final class MockProxy implements AutoCloseable {
 
   MockProxy(int upstreamPort) throws IOException {
     this.upstreamPort = upstreamPort;
-    spawn(
-        () -> {
-          while (true) {
-            Socket client = listener.accept();
-            spawn(() -> serve(client));
-          }
-        });
+    spawn(() -> {
+      while (true) {
+        Socket client = listener.accept();
+        spawn(() -> serve(client));
+      }
+    });
   }
 
   int port() {
@@ -64,14 +63,13 @@ final class MockProxy implements AutoCloseable {
 
   private static void spawn(Task task) {
     var thread =
-        new Thread(
-            () -> {
-              try {
-                task.run();
-              } catch (IOException closed) {
-                // Every task ends when its socket is closed.
-              }
-            });
+        new Thread(() -> {
+          try {
+            task.run();
+          } catch (IOException closed) {
+            // Every task ends when its socket is closed.
+          }
+        });
     thread.setDaemon(true);
     thread.start();
   }

@@ -81,14 +81,13 @@ class ResumingTest {
   /** Describes each presented assignment as its grant, progress and end, with ! if revoked. */
   private static List<String> presented(FakeStream stream) {
     return stream.start.getResumption().getAssignmentsList().stream()
-        .map(
-            resumed ->
-                "%s %d..%d%s"
-                    .formatted(
-                        resumed.getGrant().toStringUtf8(),
-                        resumed.getProcessed(),
-                        resumed.getReceived(),
-                        resumed.getRevoked() ? "!" : ""))
+        .map(resumed ->
+            "%s %d..%d%s"
+                .formatted(
+                    resumed.getGrant().toStringUtf8(),
+                    resumed.getProcessed(),
+                    resumed.getReceived(),
+                    resumed.getRevoked() ? "!" : ""))
         .toList();
   }
 

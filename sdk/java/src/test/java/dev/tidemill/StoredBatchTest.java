@@ -66,15 +66,8 @@ class StoredBatchTest {
 
   private static String describe(List<Received> records) {
     return records.stream()
-        .map(
-            r ->
-                r.offset()
-                    + " "
-                    + r.timestamp().toEpochMilli()
-                    + " "
-                    + r.keyText()
-                    + ":"
-                    + r.text())
+        .map(r ->
+            r.offset() + " " + r.timestamp().toEpochMilli() + " " + r.keyText() + ":" + r.text())
         .toList()
         .toString();
   }
