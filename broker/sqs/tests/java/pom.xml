@@ -6,7 +6,7 @@
   <version>0.1.0</version>
 
   <properties>
-    <sdk.version>2.59.7</sdk.version>
+    <sdk.version>2.61.10</sdk.version>
   </properties>
 
   <dependencies>

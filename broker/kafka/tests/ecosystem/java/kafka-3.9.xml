@@ -11,7 +11,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>
-      <version>3.9.1</version>
+      <version>3.9.2</version>
       <exclusions>
         <exclusion>
           <groupId>org.slf4j</groupId>
@@ -22,7 +22,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
-      <version>3.9.1</version>
+      <version>3.9.2</version>
       <exclusions>
         <exclusion>
           <groupId>org.slf4j</groupId>
