@@ -218,14 +218,14 @@ run_console() {
 
 run_sso() {
     require java mvn micromamba
-    local version=26.4.0
+    local version=26.7.3
     export KEYCLOAK_HOME=$build/sso/keycloak-$version OAUTH2_PROXY_HOME=$build/sso/oauth2-proxy-7.15.1 SSO_EXAMPLE=$PWD/examples/single-sign-on
     mkdir -p "$build/sso"
     [[ -x $OAUTH2_PROXY_HOME/bin/oauth2-proxy ]] ||
         micromamba create --yes --quiet --prefix "$OAUTH2_PROXY_HOME" --override-channels --channel conda-forge "oauth2-proxy=${OAUTH2_PROXY_HOME##*-}"
     if [[ ! -d $KEYCLOAK_HOME ]]; then
         # An interrupted run must not leave a part of it in the cache.
-        (cd "$dir" && mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
+        (cd "$dir" && mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack \
             -Dartifact="org.keycloak:keycloak-quarkus-dist:$version:tar.gz" -Dproject.basedir="$dir" -DoutputDirectory="$build/sso/unpacked")
         mv "$build/sso/unpacked/keycloak-$version" "$KEYCLOAK_HOME"
     fi

@@ -25,7 +25,7 @@ for language in "${languages[@]}"; do
         java)
             rm -rf "$kafka/java"
             mvn --quiet --batch-mode -f sdk/bench/kafka/java/pom.xml -DoutputDirectory="$kafka/java" \
-                org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+                org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
             javac -proc:none -cp "$kafka/java/*" -d "$kafka/java" sdk/bench/kafka/java/KafkaBench.java
             ;;
         python)

@@ -32,7 +32,7 @@ install_python() {
 install_java() {
     rm -rf "$clients/java"
     MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC} mvn --quiet --batch-mode -f "$here/java/pom.xml" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$clients/java"
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory="$clients/java"
 }
 
 install_node() {
