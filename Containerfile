@@ -1,6 +1,6 @@
 # docker build -f Containerfile -t tidemill .
 # The image has the builder's architecture. Its files are laid out by `cargo xtask image`, which also works without a builder.
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev binutils ca-certificates && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 # What `--version` names: the context has no checkout.

@@ -18,7 +18,7 @@ for argument; do
     previous=$argument
 done
 # Cargo caps the lints of third-party crates.
-[[ ${1##*/} == rustc && " $* " != *" --cap-lints "* && $out_dir =~ /debug/(deps|examples|build/[^/]+)$ ]] || exec "$@"
+[[ ${1##*/} == rustc && " $* " != *" --cap-lints "* && $out_dir =~ /debug/build/[^/]+/[^/]+/out$ ]] || exec "$@"
 
 # Filling the incremental cache slows a build down, and pays only if the crate changes. So it starts with the second compilation.
 if [[ -n $cache && ! -e $out_dir/$CARGO_CRATE_NAME$suffix.d ]] && ! compgen -G "$cache/$CARGO_CRATE_NAME-*" >/dev/null; then

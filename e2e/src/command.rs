@@ -39,6 +39,16 @@ fn tail(text: &str) -> &str {
     (start..=text.len()).find_map(|i| text.get(i..)).unwrap_or_default()
 }
 
+/// The folder of the profile that this test or example was built with, such as `target/debug`.
+///
+/// # Errors
+/// The program has been moved out of the target folder.
+pub fn build_folder() -> Result<PathBuf> {
+    let test = std::env::current_exe().context("path of the test")?;
+    let folder = test.ancestors().find(|folder| folder.join("build").is_dir());
+    Ok(folder.context("the test is not in a target folder")?.to_owned())
+}
+
 /// The binary under test.
 ///
 /// # Errors
@@ -47,10 +57,7 @@ pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("TIDEMILL_BIN") {
         return Ok(path.into());
     }
-    let test = std::env::current_exe().context("path of the test")?;
-    // target/debug/deps/test-hash, or target/debug/examples/name.
-    let dir = test.parent().and_then(|p| p.parent()).context("folder of the test")?;
-    let path = dir.join("tidemill");
+    let path = build_folder()?.join("tidemill");
     if !path.exists() {
         bail!("{} is not there: run `cargo build --workspace` first, or set TIDEMILL_BIN", path.display());
     }

@@ -23,7 +23,9 @@ mod zone_traffic;
 
 pub use apart::{Apart, cannot_part};
 pub use cluster::{Cluster, Options, free};
-pub use command::{Finished, binary, full, program, program_at, replication_factor, run, tidemill};
+pub use command::{
+    Finished, binary, build_folder, full, program, program_at, replication_factor, run, tidemill,
+};
 pub use http::{bookie_figure, get, request};
 pub use hung_disk::HungDisk;
 pub use issuer::Issuer;

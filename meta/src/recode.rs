@@ -6,9 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteResponse};
 use serde::{Serialize, de::DeserializeOwned};
 use tidemill_runtime::io::{Disk, File, SimDisk};
 use tidemill_types::entry::crc32c;
@@ -116,8 +114,8 @@ pub fn read(format: Format, data: &[u8]) -> Result<bool, String> {
             alike(&meta, &read_head(&file("again")?).map_err(text)?.0)
         }
         Format::Append => message::<AppendEntriesRequest<TypeConfig>>(data),
-        Format::Appended => message::<AppendEntriesResponse<TypeConfig>>(data),
-        Format::Candidate => message::<VoteRequest<TypeConfig>>(data),
+        Format::Appended => message::<crate::network::Appended>(data),
+        Format::Candidate => message::<crate::network::Candidate>(data),
         Format::Voted => message::<VoteResponse<TypeConfig>>(data),
         Format::HandOver => message::<TransferLeaderRequest<TypeConfig>>(data),
         Format::Install => message::<Head>(data),

@@ -4,8 +4,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use crate::types::Raft;
 
-/// The timer fires five times per heartbeat interval, to send heartbeats and start elections. A leader without other members
-/// needs neither.
+/// The timer sends a leader's heartbeats, which a leader without other members does not need.
 pub(crate) async fn run(raft: Raft) {
     let mut metrics = raft.server_metrics();
     loop {

@@ -127,7 +127,7 @@ async fn read(client: Client, all: Vec<TopicPartition>, shared: Arc<Shared>) -> 
 fn take(batch: &ConsumedRecords, records: &AtomicU64, most: u64) -> u64 {
     let wanted = |had: u64| (batch.len() as u64).min(most.saturating_sub(had));
     // Always some: an addition never fails.
-    let had = records.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |had| Some(had + wanted(had)));
+    let had = records.try_update(Ordering::Relaxed, Ordering::Relaxed, |had| Some(had + wanted(had)));
     let taken = usize::try_from(wanted(had.unwrap_or(most))).unwrap_or(usize::MAX);
     batch.iter().take(taken).map(size).sum()
 }

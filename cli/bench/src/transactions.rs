@@ -62,7 +62,7 @@ pub(super) async fn run(args: &TransactionArgs, bench: Bench<'_>) -> Result<Stri
         let topics = ["plain", "committed", "mixed"].map(|kind| format!("{prefix}-{kind}"));
         let result = bench.unless_stopped(Box::pin(round(bench.client, &topics, args.records))).await;
         let deleted = delete(bench.client, &topics).await;
-        rounds.extend(Some(result??).filter(|_| measured));
+        rounds.extend(measured.then_some(result??));
         deleted?;
     }
     let of = |figure: fn(&Round) -> f64| median(rounds.iter().map(figure).collect()).unwrap_or_default();

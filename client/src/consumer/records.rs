@@ -109,7 +109,6 @@ impl ConsumedRecords {
     }
 
     /// All, in order.
-    #[must_use]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = RecordRef<'_>> {
         self.rows.iter().map(|row| self.lend(row))
     }

@@ -72,7 +72,7 @@ pub enum CodecError {
 }
 
 fn encode<T: Serialize>(what: &'static str, max: usize, value: &T) -> Result<Vec<u8>, CodecError> {
-    let bytes = postcard::to_extend(value, vec![CODEC_VERSION])
+    let bytes = postcard::serialize_with_flavor(value, vec![CODEC_VERSION])
         .map_err(|e| CodecError::Malformed { what, why: e.to_string() })?;
     if bytes.len() > max {
         return Err(CodecError::TooLong { what, len: bytes.len(), max });

@@ -283,7 +283,6 @@ impl Store {
     }
 
     /// The ledgers and manifests of one partition or of all, in any order. Only the cluster's own prefix is listed.
-    #[must_use]
     pub fn list(&self, partition: Option<PartitionId>) -> BoxStream<'static, Result<Listed, StoreError>> {
         let Some(bucket) = self.own() else { return futures::stream::empty().boxed() };
         let items = bucket.list(&partition.map_or_else(|| key::DATA.to_owned(), key::folder_of));

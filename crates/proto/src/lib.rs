@@ -30,21 +30,26 @@ macro_rules! package {
 
 package!(
     /// Client-facing services.
-    v1, "tidemill.v1"
+    v1,
+    "tidemill.v1"
 );
 package!(
     /// The bookie's services.
-    bookie, "tidemill.bookie.v1"
+    bookie,
+    "tidemill.bookie.v1"
 );
 package!(
     /// The metadata quorum's service.
-    meta, "tidemill.meta.v1"
+    meta,
+    "tidemill.meta.v1"
 );
 package!(
     /// Queue requests between brokers.
-    queue_peer, "tidemill.queue.v1"
+    queue_peer,
+    "tidemill.queue.v1"
 );
 package!(
     /// Between members of the quorum.
-    raft, "tidemill.raft.v1"
+    raft,
+    "tidemill.raft.v1"
 );

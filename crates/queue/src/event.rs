@@ -1,5 +1,7 @@
 //! What is stored in the state topic. The order of variants and fields is the format: only append variants.
 
+use std::convert::Infallible;
+
 use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
@@ -258,7 +260,10 @@ pub enum FormatError {
     Version(Option<u8>),
     /// It is damaged.
     #[error("a queue record is malformed: {0}")]
-    Malformed(#[from] postcard::Error),
+    Malformed(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>),
+    /// It cannot be serialised.
+    #[error("a queue record cannot be encoded: {0}")]
+    Encoding(#[from] postcard::SerializerError<Infallible, Infallible>),
 }
 
 impl Record {
@@ -267,7 +272,7 @@ impl Record {
     /// # Errors
     /// None in practice.
     pub fn encode(&self) -> Result<Vec<u8>, FormatError> {
-        Ok(postcard::to_extend(self, vec![VERSION])?)
+        Ok(postcard::serialize_with_flavor(self, vec![VERSION])?)
     }
 
     /// The inverse of [`Self::encode`].

@@ -50,7 +50,7 @@ impl Runs {
     /// # Errors
     /// None in practice.
     pub fn encode(&self) -> Result<Vec<u8>, FormatError> {
-        Ok(postcard::to_extend(self, Vec::new())?)
+        Ok(postcard::to_vec(self)?)
     }
 
     /// The inverse of [`Self::encode`]. `None` if the bytes are malformed, or have more than `max_runs` runs.

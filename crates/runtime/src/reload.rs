@@ -71,7 +71,6 @@ impl<T: Send + Sync + 'static> Reloading<T> {
     }
 
     /// What the files held at most `age` ago, or the last value if reading them takes more than a second.
-    #[must_use]
     pub fn not_older_than(&self, age: Duration) -> BoxFuture<'_, Arc<T>> {
         let asked = Instant::now();
         Box::pin(async move {

@@ -26,7 +26,7 @@ pub struct FormatError(pub(crate) String);
 /// # Errors
 /// The value cannot be serialised.
 pub fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>, FormatError> {
-    postcard::to_extend(value, vec![VERSION]).map_err(|e| FormatError(e.to_string()))
+    postcard::serialize_with_flavor(value, vec![VERSION]).map_err(|e| FormatError(e.to_string()))
 }
 
 /// The reverse of [`to_bytes`].

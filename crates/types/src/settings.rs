@@ -80,7 +80,7 @@ mod tests {
     fn a_topic_stores_settings_behind_a_flag() {
         let config = TopicConfig { settings: settings(), ..TopicConfig::default() };
         let bytes = [0x43, 2, 0, 0, 0, 0, 0, 1, 1, b'a', 1, b'1'];
-        assert_eq!(postcard::to_stdvec(&config).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&config).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<TopicConfig>(&bytes).unwrap(), config);
         assert!(postcard::from_bytes::<TopicConfig>(&[0x43, 2, 0, 0, 0, 0, 0, 0]).is_err());
     }
@@ -89,9 +89,9 @@ mod tests {
     fn a_group_stores_settings_behind_a_flag() {
         let config = GroupConfig { mode: GroupMode::Queue, settings: settings(), ..GroupConfig::default() };
         let bytes = [0x41, 2, 0, 0, 0, 0, 0, 0, 1, 1, b'a', 1, b'1'];
-        assert_eq!(postcard::to_stdvec(&config).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&config).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<GroupConfig>(&bytes).unwrap(), config);
-        assert_eq!(postcard::to_stdvec(&GroupConfig::default()).unwrap(), [0, 2, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(postcard::to_vec(&GroupConfig::default()).unwrap(), [0, 2, 0, 0, 0, 0, 0, 0]);
         assert!(postcard::from_bytes::<GroupConfig>(&[3, 2, 0, 0, 0, 0, 0, 0]).is_err());
     }
 

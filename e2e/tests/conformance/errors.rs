@@ -13,7 +13,7 @@ use tonic::Code;
 
 use crate::{
     program::Process,
-    session::{Session, build_folder, each},
+    session::{Session, each},
 };
 
 /// A line for the error server, and the gRPC status, code, subcode and retry rule that the library must report for it.
@@ -47,7 +47,7 @@ fn cases() -> Vec<Case> {
 
 #[test]
 fn every_error_keeps_its_code_and_its_retry_rule() -> Result<()> {
-    let path = build_folder()?.join("examples/error_server");
+    let path = tidemill_e2e::build_folder()?.join("examples/error_server");
     let started = Command::new(&path).stdout(Stdio::piped()).spawn();
     let mut server = Process(started.with_context(|| format!("cannot start {}", path.display()))?);
     let mut address = String::new();

@@ -15,7 +15,7 @@ use std::{
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tidemill_e2e::{Cluster, Options};
+use tidemill_e2e::{Cluster, Options, build_folder};
 
 use crate::program::{Program, until};
 
@@ -36,11 +36,6 @@ pub(crate) fn steady() -> Options {
     // A starved broker that lost its session would end the streams, and records could rightly be handled again.
     options.set.push("meta.session-ttl-ms=60000".to_owned());
     options
-}
-
-/// The folder of cargo's development build.
-pub(crate) fn build_folder() -> Result<PathBuf> {
-    Ok(env::current_exe()?.ancestors().nth(2).context("the test is not in a target folder")?.to_owned())
 }
 
 /// The key of the record with this number.

@@ -31,7 +31,7 @@ pub(crate) fn encode_membership(m: &Membership) -> Result<Vec<u8>, String> {
         voters: m.get_joint_config().clone(),
         nodes: m.nodes().map(|(id, peer)| (*id, peer.clone())).collect(),
     };
-    postcard::to_allocvec(&stored).map_err(|e| e.to_string())
+    postcard::to_vec(&stored).map_err(|e| e.to_string())
 }
 
 /// Reads a membership.

@@ -14,7 +14,7 @@ use super::{
     snapshot::{SnapshotFile, SnapshotFolder},
 };
 use crate::MetaStartError;
-use crate::types::{LogId, NodeId, Peer, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 
 type Current = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;
 type BuiltSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
@@ -50,7 +50,7 @@ impl MachineStore {
 }
 
 fn built(meta: SnapshotMeta, snapshot: SnapshotFile) -> BuiltSnapshot {
-    Snapshot::<_, NodeId, Peer, SnapshotFile> { meta, snapshot }
+    Snapshot { meta, snapshot }
 }
 
 impl RaftStateMachine<TypeConfig> for MachineStore {

@@ -7,7 +7,7 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, VoteRequest,
         VoteResponse,
     },
 };
@@ -15,7 +15,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tidemill_proto::raft::{Envelope, raft_client::RaftClient};
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
-use super::{AddressBook, codec, snapshot};
+use super::{AddressBook, appended::Appended, candidate::Candidate, codec, snapshot};
 use crate::{
     machine::SnapshotFile,
     service::ClusterCell,
@@ -117,12 +117,16 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.append_entries(m).await }).await
+    ) -> Rpc<AppendResult<TypeConfig>> {
+        let response: Appended =
+            self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.append_entries(m).await }).await?;
+        response
+            .result(&rpc)
+            .ok_or_else(|| unreachable("a member reports a conflict before the first entry").into())
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.vote(m).await }).await
+        self.ask(&Candidate::from(rpc), RESPONSE_TIMEOUT, |mut s, m| async move { s.vote(m).await }).await
     }
 
     async fn pre_vote(
@@ -130,7 +134,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.pre_vote(m).await }).await
+        self.ask(&Candidate::from(rpc), RESPONSE_TIMEOUT, |mut s, m| async move { s.pre_vote(m).await }).await
     }
 
     async fn transfer_leader(

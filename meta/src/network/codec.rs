@@ -1,4 +1,4 @@
-//! Payloads between members: a version byte, then openraft's message in postcard.
+//! Payloads between members: a version byte, then the message in postcard.
 
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -8,7 +8,7 @@ const VERSION: u8 = 1;
 pub(crate) const MAX_MESSAGE: usize = 32 << 20;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
-    postcard::to_extend(value, vec![VERSION]).map_err(|e| e.to_string())
+    postcard::serialize_with_flavor(value, vec![VERSION]).map_err(|e| e.to_string())
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
@@ -29,12 +29,11 @@ mod tests {
 
     use openraft::{
         EntryPayload, Membership,
-        raft::{
-            AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-        },
+        raft::{AppendEntriesRequest, TransferLeaderRequest, VoteResponse},
     };
 
     use super::*;
+    use crate::network::{appended::Appended, candidate::Candidate};
     use crate::types::{Entry, Peer, Proposal, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id};
 
     fn golden<T: Serialize + DeserializeOwned>(what: &str, value: &T, bytes: &str) {
@@ -66,13 +65,11 @@ mod tests {
         };
         let entries = "03 0309 00 030a 01 020100 030b 02 01 0105 01 05 03613a31 020707";
         golden("append", &append, &format!("01 03 01ac02 01 01 0208 {entries} 00"));
-        type Appended = AppendEntriesResponse<TypeConfig>;
         golden("done", &Appended::Success, "01 00");
         golden("done in part", &Appended::PartialSuccess(Some(log_id(3, 9))), "01 01 01 0309");
         golden("conflict", &Appended::Conflict, "01 02");
         golden("higher vote", &Appended::HigherVote(vote), "01 03 03 01ac02 01");
-        let candidate =
-            VoteRequest::<TypeConfig> { vote, last_log_id: Some(log_id(3, 9)), leadership_transfer: true };
+        let candidate = Candidate { vote, last_log_id: Some(log_id(3, 9)), leadership_transfer: true };
         golden("candidate", &candidate, "01 03 01ac02 01 01 0309 01");
         golden("voted", &VoteResponse::<TypeConfig>::new(vote, None, true), "01 03 01ac02 01 01 00");
         let hand_over = TransferLeaderRequest::<TypeConfig>::new(vote, 5, Some(log_id(3, 9)));

@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use openraft::{
     Snapshot,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
+    async_runtime::WatchReceiver,
+    raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest},
 };
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
@@ -17,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
+    appended::Appended,
+    candidate::Candidate,
     codec,
     snapshot::{Head, STALL_TIMEOUT},
 };
@@ -98,6 +101,11 @@ impl RaftService {
         codec::decode(&e.payload).map_err(|why| refuse(ErrorCode::InvalidArgument, &why))
     }
 
+    fn vote_request(&self, request: Request<Envelope>) -> Result<VoteRequest<TypeConfig>, Status> {
+        let candidate: Candidate = self.open(request)?;
+        Ok(candidate.request(self.raft.server_metrics().borrow_watched().vote))
+    }
+
     async fn receive(&self, mut pieces: Streaming<SnapshotPiece>) -> Result<Response<Envelope>, Status> {
         let bad = |why: &str| refuse(ErrorCode::InvalidArgument, why);
         let first = next_piece(&mut pieces).await?.ok_or_else(|| bad("the snapshot stream is empty"))?;
@@ -177,10 +185,10 @@ impl Service for RaftService {
         let is_heartbeat = rpc.entries.is_empty();
         let response = tokio::select! {
             biased;
-            response = self.raft.append_entries(rpc) => response.map_err(|e| stopped(&e))?,
-            () = self.heartbeat_is_confirmed(vote, previous), if is_heartbeat => AppendEntriesResponse::Success,
+            response = self.raft.append_entries(rpc) => response.map_err(|e| stopped(&e))?.into(),
+            () = self.heartbeat_is_confirmed(vote, previous), if is_heartbeat => Appended::Success,
         };
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Appended::HigherVote(_)) {
             let applied = self.raft.watch_apply_progress().get();
             let [committed, applied] = [committed, applied].map(|id| id.map_or(0, |id| id.index));
             self.contact.lock().heard(committed, applied, Instant::now());
@@ -189,12 +197,12 @@ impl Service for RaftService {
     }
 
     async fn vote(&self, request: Request<Envelope>) -> Result<Response<Envelope>, Status> {
-        let rpc: VoteRequest<TypeConfig> = self.open(request)?;
+        let rpc = self.vote_request(request)?;
         answer(&self.raft.vote(rpc).await.map_err(|e| stopped(&e))?)
     }
 
     async fn pre_vote(&self, request: Request<Envelope>) -> Result<Response<Envelope>, Status> {
-        let rpc: VoteRequest<TypeConfig> = self.open(request)?;
+        let rpc = self.vote_request(request)?;
         answer(&self.raft.pre_vote(rpc).await.map_err(|e| stopped(&e))?)
     }
 

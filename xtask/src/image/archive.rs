@@ -150,7 +150,7 @@ fn digest(bytes: &[u8]) -> String {
 
 /// The SHA-256 in hexadecimal digits.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub(super) fn compress(bytes: &[u8], compression: Compression) -> anyhow::Result<Vec<u8>> {

@@ -90,11 +90,8 @@ impl Build {
 fn dep_info(output: &Utf8Path) -> Option<Utf8PathBuf> {
     let (folder, stem) = (output.parent()?, output.file_stem()?);
     let name = match (folder.file_name()?, output.extension()) {
-        ("deps", Some("rlib" | "rmeta")) => stem.strip_prefix("lib")?.to_owned(),
-        ("deps" | "examples", _) => stem.to_owned(),
-        (package, _) if stem == "build-script-build" => {
-            format!("build_script_build-{}", package.rsplit_once('-')?.1)
-        }
+        ("out", Some("rlib" | "rmeta")) => stem.strip_prefix("lib")?.to_owned(),
+        ("out", _) => stem.to_owned(),
         _ => return None,
     };
     Some(folder.join(name + ".d"))
@@ -110,13 +107,12 @@ mod tests {
     #[test]
     fn each_kind_of_output_leads_to_its_dep_info() {
         let found = |output: &str| dep_info(Utf8Path::new(output)).map(String::from);
-        assert_eq!(found("debug/deps/library-1f").unwrap(), "debug/deps/library-1f.d");
-        assert_eq!(found("debug/deps/libcache-1f.rmeta").unwrap(), "debug/deps/cache-1f.d");
-        assert_eq!(found("debug/examples/group-1f").unwrap(), "debug/examples/group-1f.d");
+        assert_eq!(found("debug/build/a/1f/out/library-1f").unwrap(), "debug/build/a/1f/out/library-1f.d");
         assert_eq!(
-            found("debug/build/a-b-1f/build-script-build").unwrap(),
-            "debug/build/a-b-1f/build_script_build-1f.d"
+            found("debug/build/a/1f/out/libcache-1f.rmeta").unwrap(),
+            "debug/build/a/1f/out/cache-1f.d"
         );
+        assert_eq!(found("debug/examples/group"), None);
         assert_eq!(found("debug/tidemill"), None);
     }
 
@@ -141,7 +137,7 @@ mod tests {
         let mut members = Workspace::find().unwrap().metadata().unwrap().packages;
         members.retain(|member| member.name.as_str() == "xtask");
         let folder = tempfile::tempdir().unwrap();
-        let deps = folder.path().join("deps");
+        let deps = folder.path().join("out");
         fs::create_dir(&deps).unwrap();
         let (xtask, mut messages) = (&members[0], String::new());
         assert!(xtask.targets.len() > 1);

@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn the_request_and_its_response_keep_their_bytes() {
         let sender = MemberId(uuid::Uuid::from_bytes([7; 16]));
-        let id = postcard::to_stdvec(&sender).unwrap();
+        let id = postcard::to_vec(&sender).unwrap();
         assert_eq!(bytes(AskStatus(sender)), [&[1, 120, 0][..], &id].concat());
         let status = response::<AskStatus>(&[&[1][..], &id, &[1, 0, 0, 9, 1]].concat());
         assert_eq!((status.member, status.revision), (sender, 9));
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn the_request_for_probes_and_its_response_keep_their_bytes() {
         let bookie = MemberId(uuid::Uuid::from_bytes([7; 16]));
-        let id = postcard::to_stdvec(&bookie).unwrap();
+        let id = postcard::to_vec(&bookie).unwrap();
         assert_eq!(bytes(ProbeBookies(vec![bookie])), [&[1, 120, 1, 1][..], &id].concat());
         assert_eq!(response::<ProbeBookies>(&[&[1, 1][..], &id].concat()), [bookie]);
     }

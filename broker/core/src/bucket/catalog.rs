@@ -193,7 +193,7 @@ impl Offload {
     }
 
     async fn all_offsets(&self) -> Result<Bytes, RequestError> {
-        let encoded = postcard::to_stdvec(&self.committed_offsets().await?);
+        let encoded = postcard::to_vec(&self.committed_offsets().await?);
         encoded
             .map(Bytes::from)
             .map_err(|e| RequestError::internal("encode committed offsets", &e.to_string()))

@@ -251,7 +251,7 @@ impl Exchanges {
 /// A token is the last binding of its page. It does not reveal the binding's owner.
 fn encode_token(last: &Binding) -> Result<Vec<u8>, RequestError> {
     let end = owner_in(&last.arguments).map(|_| owned_forms(last).end);
-    postcard::to_stdvec(end.as_ref().unwrap_or(last))
+    postcard::to_vec(end.as_ref().unwrap_or(last))
         .map_err(|e| RequestError::internal("encode a page token", &e.to_string()))
 }
 

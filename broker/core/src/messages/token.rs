@@ -81,7 +81,7 @@ impl Token {
     }
 
     fn encode(&self, cluster: ClusterId) -> Result<Bytes, RequestError> {
-        let mut bytes = postcard::to_extend(&(self, &self.spans), vec![VERSION])
+        let mut bytes = postcard::serialize_with_flavor(&(self, &self.spans), vec![VERSION])
             .map_err(|e| RequestError::internal("encode a token", &e.to_string()))?;
         let tag = tag(cluster, &bytes);
         bytes.extend_from_slice(&tag);
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn versions_with_and_without_spans_read_each_others_tokens() {
         let old = Token { spans: None, ..token(2) };
-        assert_eq!(Token::parse(&postcard::to_stdvec(&old).unwrap()).as_ref(), Some(&old));
+        assert_eq!(Token::parse(&postcard::to_vec(&old).unwrap()).as_ref(), Some(&old));
         let new = token(2).encode(CLUSTER).unwrap();
         assert_eq!(postcard::from_bytes::<Token>(&new[1..new.len() - TAG_BYTES]).unwrap(), old);
     }

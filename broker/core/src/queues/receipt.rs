@@ -33,7 +33,7 @@ impl Receipts {
     }
 
     pub(super) fn encode(&self, receipt: &Receipt) -> String {
-        let mut bytes = postcard::to_extend(receipt, vec![VERSION]).unwrap_or_default();
+        let mut bytes = postcard::serialize_with_flavor(receipt, vec![VERSION]).unwrap_or_default();
         bytes.extend(self.check(&bytes));
         hex(&bytes)
     }

@@ -16,7 +16,7 @@ impl Service {
     }
 
     pub(super) fn append(self, bytes: Vec<u8>, value: &impl Serialize) -> Result<Vec<u8>, RequestError> {
-        postcard::to_extend(value, bytes).map_err(|e| self.internal(&e.to_string()))
+        postcard::serialize_with_flavor(value, bytes).map_err(|e| self.internal(&e.to_string()))
     }
 
     /// Decodes the first value, and returns the bytes after it.

@@ -4,7 +4,7 @@ use super::{Request, Scoped};
 
 /// Encodes a request, and checks that its fields are the same after decoding.
 pub(crate) fn scoped_bytes<R: Request>(scope: R::Scope, request: R) -> Vec<u8> {
-    let fields = |request: &R| postcard::to_stdvec(&request.fields()).unwrap();
+    let fields = |request: &R| postcard::to_vec(&request.fields()).unwrap();
     assert_eq!(fields(&R::decode(&fields(&request)).unwrap()), fields(&request));
     Scoped(scope, request).encode(None).unwrap()
 }

@@ -1,7 +1,6 @@
 //! Lists and closes the connections that have channels, on all brokers.
 
 use futures::future::BoxFuture;
-use postcard::ser_flavors::Size;
 use tidemill_types::ErrorCode;
 
 use super::{
@@ -133,7 +132,7 @@ impl Statistics {
         let (mut connections, mut bytes) = (Vec::new(), 0);
         for connection in self.access.clients().managed(owner) {
             let Some(details) = connection.describe(filter) else { continue };
-            bytes += postcard::serialize_with_flavor(&details, Size::default()).unwrap_or(MAX_REPORT_BYTES);
+            bytes += postcard::serialized_size(&details).unwrap_or(MAX_REPORT_BYTES);
             if bytes >= MAX_REPORT_BYTES {
                 let why = format!(
                     "the list of one broker exceeds {MAX_REPORT_BYTES} bytes: request one virtual host or one connection"

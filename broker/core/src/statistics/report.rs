@@ -240,7 +240,7 @@ mod tests {
             backlog: vec![(None, vec![Some(7)])],
             ..Appended::default()
         };
-        let bytes = postcard::to_extend(&Report { appended, ..Report::default() }, Vec::new()).unwrap();
+        let bytes = postcard::to_vec(&Report { appended, ..Report::default() }).unwrap();
         assert_eq!(bytes[..9], [0; 9]);
         assert_eq!(bytes[9..], [1, 1, b'c', 1, 0, 1, 1, 7, 0, 0]);
         let decoded = |bytes: &[u8]| postcard::from_bytes::<Report>(bytes).unwrap().appended;

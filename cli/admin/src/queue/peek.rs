@@ -71,7 +71,7 @@ fn render(form: Form, page: &[v1::PeekedMessage], is_first: bool) -> Vec<u8> {
         Form::Json | Form::Table => json_line(peeked, message).into_bytes(),
     };
     if !matches!(form, Form::Table) || page.is_empty() {
-        return messages.flat_map(|message| line(message).into_iter().chain([b'\n'])).collect();
+        return messages.flat_map(|message| line(message).into_iter().chain(*b"\n")).collect();
     }
     let heads = ["POSITION", "STATE", "DELIVERIES", "KEY", "BODY", "ERROR"];
     let text = table::columns(&heads, messages.map(|(peeked, message)| row(peeked, message)).collect());

@@ -85,7 +85,7 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
 
 fn render(form: Form, messages: &[v1::QueueMessage]) -> Vec<u8> {
     let lines = |line: fn(&v1::QueueMessage) -> Vec<u8>| {
-        messages.iter().flat_map(|message| line(message).into_iter().chain([b'\n'])).collect()
+        messages.iter().flat_map(|message| line(message).into_iter().chain(*b"\n")).collect()
     };
     match form {
         Form::Table => table_of(messages).into_bytes(),

@@ -56,7 +56,6 @@ impl MskLogin {
     ///
     /// # Errors
     /// There are no valid credentials.
-    #[must_use]
     pub fn token(&self) -> BoxFuture<'_, Result<Token, String>> {
         Box::pin(async move {
             let var = |name: &str| {

@@ -50,7 +50,6 @@ impl OauthLogin {
     ///
     /// # Errors
     /// A file cannot be read, or the issuer returns no token.
-    #[must_use]
     pub fn token(&self) -> BoxFuture<'_, Result<Token, String>> {
         Box::pin(async move {
             let login = self.clone();

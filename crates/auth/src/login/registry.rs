@@ -88,7 +88,6 @@ impl RegistryLogin {
     }
 
     /// Reads the files, and does not connect yet.
-    #[must_use]
     pub fn open(&self) -> BoxFuture<'static, Result<RegistryClient, String>> {
         let login = self.clone();
         Box::pin(blocking(move || login.client()))
@@ -127,7 +126,6 @@ impl RegistryClient {
 
     /// Returns the status and the body of any response of up to `max_bytes`. `path` starts with a slash. `reserve` gets the
     /// size of each piece of the body before it is kept, and may wait.
-    #[must_use]
     pub fn send<'a>(
         &'a self,
         method: &'a str,

@@ -34,7 +34,8 @@ pub enum RecordError {
 
 fn write<T: Serialize>(what: &'static str, max: usize, v: &T) -> Result<Vec<u8>, RecordError> {
     let malformed = |why: String| RecordError::Malformed { what, why };
-    let bytes = postcard::to_extend(v, vec![RECORD_VERSION]).map_err(|e| malformed(e.to_string()))?;
+    let bytes =
+        postcard::serialize_with_flavor(v, vec![RECORD_VERSION]).map_err(|e| malformed(e.to_string()))?;
     if bytes.len() > max {
         return Err(malformed(format!("{} bytes, at most {max}", bytes.len())));
     }

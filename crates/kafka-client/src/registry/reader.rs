@@ -58,7 +58,6 @@ fn number_references(snapshot: &mut RegistrySnapshot, outlines: &Outlines) {
 
 impl Registry {
     /// Reads every subject that the user may list.
-    #[must_use]
     pub fn read_all(&self) -> Reply<'_, RegistrySnapshot> {
         Box::pin(async move {
             let index = self.index().await?;

@@ -65,8 +65,8 @@ impl Timeline {
         let round_trip = m.received_ms.saturating_sub(m.sent_ms);
         let possible = measured.saturating_sub(SLACK_MS)..=measured.saturating_add(round_trip + SLACK_MS);
         // A machine's clock that the quorum confirms is more exact than the measurement.
-        let machine = Some(m.machine_ms.saturating_sub(m.received_ms))
-            .filter(|_| round_trip <= MAX_ROUND_TRIP_MS || self.offset_ms.is_none());
+        let machine = (round_trip <= MAX_ROUND_TRIP_MS || self.offset_ms.is_none())
+            .then_some(m.machine_ms.saturating_sub(m.received_ms));
         let mut candidates = machine.into_iter().chain(self.offset_ms);
         let new = candidates.find(|offset| possible.contains(offset)).unwrap_or(measured);
 

@@ -33,7 +33,7 @@ pub enum NotSaved {
 /// # Errors
 /// None in practice.
 pub fn encode_point(point: &RecoveryPoint) -> Result<Vec<u8>, SnapshotError> {
-    postcard::to_stdvec(point).map_err(|e| SnapshotError::Record(e.to_string()))
+    postcard::to_vec(point).map_err(|e| SnapshotError::Record(e.to_string()))
 }
 
 /// The inverse of [`encode_point`].

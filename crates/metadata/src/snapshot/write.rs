@@ -373,7 +373,7 @@ fn section(buffer: &mut Vec<u8>, tag: u8, count: usize) {
 }
 
 fn record<T: Serialize + ?Sized>(buffer: &mut Vec<u8>, value: &T) -> Result<(), SnapshotError> {
-    let bytes = postcard::to_stdvec(value).map_err(|e| SnapshotError::Record(e.to_string()))?;
+    let bytes = postcard::to_vec(value).map_err(|e| SnapshotError::Record(e.to_string()))?;
     match u32::try_from(bytes.len()) {
         Ok(len) if bytes.len() <= MAX_RECORD_LEN => buffer.extend_from_slice(&len.to_le_bytes()),
         _ => return Err(SnapshotError::Record(format!("{} bytes in one record", bytes.len()))),

@@ -136,7 +136,6 @@ impl Store {
     }
 
     /// [`Self::snapshot`], with each record created when it is needed. Store all of them before any other record.
-    #[must_use]
     pub fn snapshot_records(
         &self,
         after: Option<&GroupName>,

@@ -114,7 +114,6 @@ impl Change {
     }
 
     /// Logs that `actor` is about to make the change.
-    #[must_use]
     pub fn begin(self, actor: Actor) -> BoxFuture<'static, PendingChanges> {
         PendingChanges::begin(vec![Some(self)], &move || actor.clone())
     }
@@ -167,7 +166,6 @@ pub struct PendingChanges {
 
 impl PendingChanges {
     /// Logs that `actor` is about to make the changes.
-    #[must_use]
     pub fn begin(changes: Vec<Option<Change>>, actor: &dyn Fn() -> Actor) -> BoxFuture<'static, Self> {
         let pending = Self::new(changes, actor, None);
         let mut has_lines = false;
@@ -194,13 +192,11 @@ impl PendingChanges {
     }
 
     /// Logs the same outcome for all changes. Respond only after the result has resolved.
-    #[must_use]
     pub fn finish(self, outcome: &Outcome) -> BoxFuture<'static, ()> {
         self.finish_each(&|_, _| outcome.clone())
     }
 
     /// As [`Self::finish`], with the outcome of the change with each index. `outcome` may add what only the result shows.
-    #[must_use]
     pub fn finish_each(mut self, outcome: &dyn Fn(usize, &mut Change) -> Outcome) -> BoxFuture<'static, ()> {
         let mut has_lines = false;
         for (index, record) in std::mem::take(&mut self.records).into_iter().enumerate() {

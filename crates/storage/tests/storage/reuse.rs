@@ -78,7 +78,7 @@ impl Scene {
         let has_secret = |name: &&String| {
             let bytes =
                 read_all(&self.bench.disk, &Path::new(LANE).join(name), 2 * SEGMENT).unwrap().unwrap();
-            bytes.chunks_exact(256).any(|chunk| chunk == [SECRET; 256])
+            bytes.as_chunks().0.contains(&[SECRET; 256])
         };
         self.names().iter().filter(|name| name.contains('.')).filter(has_secret).count()
     }

@@ -155,7 +155,7 @@ fn credentials_without_passwords_have_the_bytes_of_an_optional_token() {
     for (credentials, token) in
         [(UserCredentials::None, None), (UserCredentials::Token(token()), Some(token()))]
     {
-        assert_eq!(postcard::to_stdvec(&credentials).unwrap(), postcard::to_stdvec(&token).unwrap());
+        assert_eq!(postcard::to_vec(&credentials).unwrap(), postcard::to_vec(&token).unwrap());
     }
 }
 

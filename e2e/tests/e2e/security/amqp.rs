@@ -125,7 +125,10 @@ fn with_certificate(secure: &SecureCluster, address: SocketAddr, name: &str) -> 
     roots.add(CertificateDer::from_pem_file(secure.ca_file())?)?;
     let chain = vec![CertificateDer::from_pem_slice(own.certificate.as_bytes())?];
     let key = PrivateKeyDer::from_pem_slice(own.key.0.as_bytes())?;
-    let config = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(chain, key)?;
     let connection = ClientConnection::new(Arc::new(config), address.ip().into())?;
     Ok(Client::new(StreamOwned::new(connection, tcp(address)?)))
 }

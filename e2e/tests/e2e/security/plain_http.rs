@@ -33,7 +33,11 @@ fn connect(secure: &SecureCluster) -> Result<TcpStream> {
 fn connect_tls(secure: &SecureCluster) -> Result<impl Read + Write + use<>> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(secure.ca_file())?)?;
-    let mut config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let mut config =
+        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     let connection = ClientConnection::new(Arc::new(config), secure.cluster.address().ip().into())?;
     Ok(StreamOwned::new(connection, connect(secure)?))

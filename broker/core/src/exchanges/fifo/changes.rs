@@ -13,7 +13,7 @@ const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFA
 const BATCH_BYTES: usize = 2 << 20;
 
 fn encode(change: &Change<FifoMessage>) -> Result<Vec<u8>, String> {
-    postcard::to_extend(change, vec![VERSION]).map_err(|e| e.to_string())
+    postcard::serialize_with_flavor(change, vec![VERSION]).map_err(|e| e.to_string())
 }
 
 fn decode(value: &[u8]) -> Result<Change<FifoMessage>, String> {

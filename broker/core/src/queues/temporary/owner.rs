@@ -39,7 +39,6 @@ impl QueueOwner {
     }
 
     /// Deletes its queues after their dead letters have left, and waits until their names are free. After a drop, that takes a moment longer.
-    #[must_use]
     pub fn close(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (ctx, names, mut moves) = (step_context(), self.with_dead_letters(), Vec::new());

@@ -37,8 +37,7 @@ pub(super) struct Resumed {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {
-    let bytes =
-        postcard::to_stdvec(value).map_err(|e| RequestError::internal("encode a token", &e.to_string()));
+    let bytes = postcard::to_vec(value).map_err(|e| RequestError::internal("encode a token", &e.to_string()));
     bytes.map(Bytes::from)
 }
 
