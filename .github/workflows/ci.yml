@@ -36,11 +36,6 @@ jobs:
           persist-credentials: false
           # The libraries of earlier releases are built from the history.
           fetch-depth: 0
-      # .ci/run uses any Go that it finds, and the runner's own may be too old.
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: sdk/go/go.mod
-          cache: false
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

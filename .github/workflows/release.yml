@@ -29,7 +29,9 @@ jobs:
           rustup toolchain install
           rustup target add aarch64-unknown-linux-gnu
       - name: Install the tools that build the client libraries
-        run: apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven nodejs npm
+        run: |
+          micromamba create --yes --prefix /opt/tools --override-channels --channel conda-forge python=3.15 openjdk=25 maven nodejs=26
+          echo /opt/tools/bin >> "$GITHUB_PATH"
       - run: cargo xtask dist --architectures amd64,arm64 --repository "$IMAGE_REPOSITORY" --output target/release-files
         env:
           IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY || 'tidemill' }}

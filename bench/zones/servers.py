@@ -88,7 +88,7 @@ def fetch_kafka(packages: Path) -> None:
     """Fetch Kafka into the folder that `cargo xtask bench` uses too. This needs the machine's own network."""
     complete = packages / "kafka.complete"
     if not complete.exists():
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
         maven = ["mvn", "--quiet", "--batch-mode", "-f", str(KAFKA_POM), goal]
         subprocess.run([*maven, f"-DoutputDirectory={packages / 'kafka'}"], check=True)
         complete.touch()

@@ -25,10 +25,10 @@ pub(crate) fn build(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf
     }
     let dir = format!("e2e/kube/{name}");
     fetch(workspace, &dir, ".")
-        .with_context(|| format!("cannot download the modules of {name} (Go 1.26)"))?;
+        .with_context(|| format!("cannot download the modules of {name} (Go 1.27)"))?;
     let mut command = workspace.program("go", &["build", "-mod=readonly", "-buildvcs=false", QUICK], &dir);
     run_command(command.arg("-o").arg(&place).arg("."))
-        .with_context(|| format!("cannot build {name} (Go 1.26)"))?;
+        .with_context(|| format!("cannot build {name} (Go 1.27)"))?;
     Ok(place)
 }
 

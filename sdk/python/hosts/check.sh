@@ -15,7 +15,14 @@ install() {
 }
 
 wheel=$(echo "$tools"/wheel/tidemill-*.whl)
-for venv in frameworks versions; do
+# The oldest dependencies run on the oldest Python that the package allows. Their wheels do not exist for the newest.
+version=$(sed -n 's/^requires-python = ">=\(.*\)"$/\1/p' pyproject.toml)
+if [[ ! -x $dir/oldest-$version/bin/pip ]]; then
+    rm -rf "$dir/python-$version" "$dir/oldest-$version"
+    micromamba create --yes --quiet --prefix "$dir/python-$version" --override-channels --channel conda-forge "python=$version"
+    "$dir/python-$version/bin/python" -m venv "$dir/oldest-$version"
+fi
+for venv in frameworks "oldest-$version" newest; do
     [[ -x $dir/$venv/bin/pip ]] || python3 -m venv "$dir/$venv"
     install "$venv" --no-deps --force-reinstall "$wheel"
 done
@@ -25,10 +32,11 @@ install frameworks -r requirements.txt -r hosts/requirements.txt
 "$tools/bin/python" -m mypy --cache-dir "$dir/mypy" --python-executable "$dir/frameworks/bin/python" hosts/*.py
 PYTHONPATH=$PWD/tests timeout 900 "$dir/frameworks/bin/python" -m unittest discover --start-directory hosts/tests
 
+# Takes a virtual environment and the packages to install in it.
 test_with() {
-    install versions "$@"
-    "$dir/versions/bin/python" -m pip freeze --disable-pip-version-check --exclude tidemill | paste -sd' '
-    timeout 900 "$dir/versions/bin/python" -m unittest discover --start-directory tests
+    install "$@"
+    "$dir/$1/bin/python" -m pip freeze --disable-pip-version-check --exclude tidemill | paste -sd' '
+    timeout 900 "$dir/$1/bin/python" -m unittest discover --start-directory tests
 }
 
 mapfile -t ranges < <(sed -n '/^dependencies = \[/,/^\]/s/^ *"\(.*\)",$/\1/p' pyproject.toml)
@@ -36,5 +44,5 @@ mapfile -t ranges < <(sed -n '/^dependencies = \[/,/^\]/s/^ *"\(.*\)",$/\1/p' py
 extra=$(sed -n 's/^opentelemetry = \["\(.*\)"\]$/\1/p' pyproject.toml)
 ranges+=("$extra" "${extra/-api/-sdk}")
 oldest=("${ranges[@]%%,*}")
-test_with "${oldest[@]/>=/==}"
-test_with --upgrade "${ranges[@]}"
+test_with "oldest-$version" "${oldest[@]/>=/==}"
+test_with newest --upgrade "${ranges[@]}"

@@ -189,5 +189,5 @@ fn key(workspace: &Workspace) -> anyhow::Result<String> {
 fn go(workspace: &Workspace, dir: &str, package: &str, to: &Path) -> anyhow::Result<()> {
     go_program::fetch(workspace, dir, package)?;
     let build = ["build", "-mod=readonly", "-buildvcs=false", "-ldflags", "-s -w"];
-    run(workspace.program("go", &build, dir).arg("-o").arg(to).arg(package)).context("Go 1.26")
+    run(workspace.program("go", &build, dir).arg("-o").arg(to).arg(package)).context("Go 1.27")
 }

@@ -80,14 +80,18 @@ pub(super) static MINIO: Need =
     Need::programs("MinIO", &["minio"], "micromamba install -c conda-forge minio-server");
 pub(super) static VALGRIND: Need = Need::programs("Valgrind", &["valgrind"], "sudo apt-get install valgrind");
 pub(super) static PYTHON: Need = Need::probe(
-    "Python 3.10 or later with venv",
-    &["python3", "-c", "import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 10))"],
-    "sudo apt-get install python3-venv",
+    "Python 3.15 or later with venv",
+    &["python3", "-c", "import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))"],
+    "micromamba install -c conda-forge python=3.15",
 );
-pub(super) static GO: Need = Need::programs("Go", &["go"], "micromamba install -c conda-forge 'go>=1.26'");
-pub(super) static JAVA: Need =
-    Need::programs("a JDK and Maven", &["javac", "mvn"], "sudo apt-get install default-jdk-headless maven");
-pub(super) static NODE: Need = Need::programs("Node.js", &["node", "npm"], "sudo apt-get install nodejs npm");
+pub(super) static GO: Need = Need::programs("Go", &["go"], "micromamba install -c conda-forge 'go>=1.27'");
+pub(super) static JAVA: Need = Need::programs(
+    "a JDK and Maven",
+    &["javac", "mvn"],
+    "micromamba install -c conda-forge openjdk=25 maven",
+);
+pub(super) static NODE: Need =
+    Need::programs("Node.js", &["node", "npm"], "micromamba install -c conda-forge nodejs=26");
 
 /// Probes the capability, not the user ID: root in an unprivileged container cannot mount either.
 pub(super) static ROOT: Need = Need::probe(

@@ -440,7 +440,7 @@ pub(super) static STEPS: &[Step] = &[
         name: "hosts",
         about: "each library inside the frameworks and process models that applications use",
         lane: Lane::Clients,
-        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE],
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &MICROMAMBA],
         after: &["build"],
         run: libraries::hosts,
     },

@@ -29,7 +29,7 @@ def dependencies(pom: Path) -> Path:
     if not stamp.exists() or stamp.read_text() != pom.read_text():
         if jars.exists():
             shutil.rmtree(jars)
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
         maven = ["mvn", "--quiet", "--batch-mode", "-f", str(pom), goal, f"-DoutputDirectory={jars}"]
         subprocess.run(maven, env={"MAVEN_OPTS": " ".join(JVM_FLAGS), **os.environ}, check=True)
         stamp.write_text(pom.read_text())
