@@ -24,7 +24,8 @@ const ERASURE: Duration = Duration::from_secs(60);
 const FLAG: &str = "--erasure-time-ms=60s";
 const MARK: &[u8] = b"mark-";
 const DIGITS: usize = 6;
-const DISK_MIB: u64 = 48;
+/// The quorum rounds free space down to a multiple of 64 MiB, so brokers would take a smaller disk for full and drop its ledgers.
+const DISK_MIB: u64 = 96;
 
 fn marks(bytes: &[u8]) -> impl Iterator<Item = u32> {
     // Most bytes are zeros, and a debug build is slow.
@@ -148,10 +149,12 @@ fn kills_and_a_full_disk_during_the_rewrites_lose_nothing() -> Result<()> {
     scene.broker_flags.push("--offload-min-free-bytes=0".to_owned());
     let bucket = scene.add_bucket();
     scene.start_broker()?;
-    scene.create("t", "")?;
+    // All records must be in one ledger, which a recovery point would close between two commands.
+    scene.create("t", " --config offload.enabled=false")?;
     for first in (0..2_000).step_by(100) {
         produce(&scene.members, "t", first..first + 100, 1_000)?;
     }
+    scene.members.ok("topic alter t --config offload.enabled=true")?;
     scene.members.ok("topic offload t --wait")?;
     // The bookies then keep their replicas even on a full disk, and the bucket must not lose what it has.
     scene.members.ok("topic alter t --config offload.enabled=false")?;
@@ -166,6 +169,7 @@ fn kills_and_a_full_disk_during_the_rewrites_lose_nothing() -> Result<()> {
     wait_for_output(&scene)?;
     scene.crash_broker()?;
     wait_for_output(&scene)?;
+    let rewritten = scene.members.figure(BOOKIES[1], "rewritten_bytes_total")?;
     scene.members.kill(&BOOKIES[2..])?;
     let ballast = folders[0].join("ballast");
     let filled = io::copy(&mut io::repeat(1).take(DISK_MIB << 20), &mut File::create(&ballast)?);
@@ -173,9 +177,9 @@ fn kills_and_a_full_disk_during_the_rewrites_lose_nothing() -> Result<()> {
     scene.wait_for(BOOKIES[0], "read_only", |is_full| is_full == 1.0)?;
     assert_eq!(read(&scene.members, "t")?, live);
 
-    fs::remove_file(ballast)?;
+    // The start waits for the old session to end. The disk stays full meanwhile, or every rewrite could be over by then.
     scene.start_bookies(&BOOKIES[2..], &bookie_flags)?;
-    let rewritten = scene.members.figure(BOOKIES[1], "rewritten_bytes_total")?;
+    fs::remove_file(ballast)?;
     scene.wait_for(BOOKIES[1], "rewritten_bytes_total", |bytes| bytes > rewritten)?;
     scene.members.kill(&BOOKIES[1..2])?;
     scene.start_bookies(&BOOKIES[1..2], &bookie_flags)?;
