@@ -1,10 +1,11 @@
 //! Data in the formats of feature level 19 opens whole: records that were redriven to a consumer group, the commands
-//! that erased the first record of a manifest, users of OIDC groups, and a user that was restored without its keys.
+//! that erased the first record of a manifest, users of OIDC groups, a user that was restored without its keys, and a stored
+//! time that is ahead in the snapshot and lowered in the log.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata and has its records in the bucket. The other is
 //! only in the log after the snapshot, and has its records on the bookie.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use anyhow::{Result, ensure};
 use tidemill_client::v1::{self, messages_client::MessagesClient};
@@ -13,6 +14,11 @@ use tidemill_e2e::{
     security::{SecureCluster, with_token},
 };
 use tidemill_kafka_wire::{Code, messages::ConsumerGroupHeartbeatRequest};
+use tidemill_metadata::State;
+use tidemill_types::{
+    RequestId, Revision, SessionId,
+    meta::{Command, Request},
+};
 use tokio::runtime::Runtime;
 
 use super::{
@@ -30,11 +36,15 @@ use crate::{
 
 const FIXTURE: Fixture = Fixture::new(19, &["in-snapshot-orders", "in-snapshot-dead", "in-snapshot-team"]);
 const ISSUER: &str = "https://id.example";
+const LOWER_TIME: &str = "admin lower-time --yes";
+/// The start of the year 2100.
+const AHEAD_MS: i64 = 4_102_444_800_000;
 const REDRIVE: &str = "queue redrive @dead --group @billing";
 
 #[test]
 fn data_of_feature_level_19_opens_whole() -> Result<()> {
     let mut secure = FIXTURE.open(options())?;
+    assert!(has_catalog_with_two_times(&secure)?);
     add_bucket(&mut secure);
     secure.cluster.up()?;
     for set in FIXTURE.sets(&secure) {
@@ -49,6 +59,7 @@ fn data_of_feature_level_19_opens_whole() -> Result<()> {
         ensure!(team.contains(&format!("{ISSUER}#{}", set.prefix)), "{team}");
     }
     let set = Set { secure: &secure, prefix: IN_LOG };
+    assert_eq!(set.run(LOWER_TIME)?, "the stored time is not ahead of the clocks\n");
     assert_eq!(set.json("user describe restored")?["lacksSqsSecretKey"], true);
     assert_eq!(set.run("user routes restored -o name")?, "exchange events -> queue jobs\n");
     assert_eq!(set.run("user routes --unowned -o name")?, "");
@@ -154,12 +165,28 @@ fn record_restore(secure: &mut SecureCluster, runtime: &Runtime) -> Result<()> {
         (secure.cluster.root().join("backup").display().to_string(), secure.cluster.data().join("meta-0"));
     let export = format!("admin metadata export {backup} --omit-keys --data-dir {}", member.display());
     Set { secure, prefix: IN_LOG }.run(&export)?;
+    move_time_ahead(backup.as_ref())?;
     fs::remove_dir_all(member)?;
     let (kafka, sqs) = (format!("--kafka={}", secure.kafka), format!("--sqs={}", secure.sqs));
     secure.cluster.set_args(&["--secure", &kafka, &sqs, "--restore-metadata", &backup]);
     secure.cluster.up()?;
     secure.cluster.set_args(&["--secure", &kafka, &sqs]);
     Ok(())
+}
+
+/// Adds the tick of clocks that were wrongly ahead to a backup.
+fn move_time_ahead(backup: &Path) -> Result<()> {
+    let mut state = State::decode(&fs::read(backup)?)?;
+    let command = Command::Tick { wall_ms: AHEAD_MS, jump: true };
+    let request = Request { session: SessionId::NONE, request: RequestId(0), command };
+    state.apply(Revision(state.revision().0 + 1), &request).result?;
+    Ok(fs::write(backup, state.snapshot().encode()?)?)
+}
+
+fn has_catalog_with_two_times(secure: &SecureCluster) -> Result<bool> {
+    let all = files(&secure.cluster.data().join(BUCKET))?;
+    let newest = all.iter().filter_map(|path| path.file_name()?.to_str()?.strip_suffix(".catalog")).max();
+    Ok(newest.is_some_and(|key| key.split('-').count() == 3))
 }
 
 /// Only the log has formats of its own for this: the split of a manifest, and the swap of an offloaded ledger.
@@ -193,6 +220,9 @@ fn record_feature_level_19() -> Result<()> {
     record(&recording, recording.set().prefix)?;
     recording.secure.cluster.options_mut().set.push("broker.erasure-time-ms=30s".to_owned());
     recording.restart(Cluster::stop)?;
+    let lowered = recording.set().run(LOWER_TIME)?;
+    ensure!(lowered.starts_with("lowered"), "{lowered}");
     record(&recording, recording.set().prefix)?;
+    wait_until("a catalog with two times", || has_catalog_with_two_times(&recording.secure))?;
     recording.finish(&[BUCKET])
 }
