@@ -6,8 +6,7 @@
 //!    0                 1/4      3/8              1/2                3/4                           1
 //! ```
 //!
-//! A stage waits so that one rewrite erases many deletions. No stage stores a time: after a restart, it takes the earliest that
-//! is possible.
+//! A stage waits so that one rewrite erases many deletions. After a restart, it takes the earliest time of deletion that is possible.
 
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -16,6 +15,10 @@ use std::{ops::RangeInclusive, time::Duration};
 pub struct ErasureTime(Duration);
 
 impl ErasureTime {
+    /// The default of `erasure-time-ms`: the shortest of 7, 14 and 30 days that adds under 10% to the writes of the storage
+    /// engine's simulated month.
+    pub const DEFAULT_MS: u64 = 30 * 86_400_000;
+
     /// The values of `erasure-time-ms` other than 0. In a shorter time, the stages cannot do their work.
     pub const RANGE_MS: RangeInclusive<u64> = 30_000..=36_600 * 86_400_000;
 
