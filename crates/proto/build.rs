@@ -39,6 +39,7 @@ const BYTES: &[&str] = &[
     ".tidemill.v1.ProduceRequest.batches",
     ".tidemill.v1.ProduceFrame.batches",
     ".tidemill.v1.PublishBatchRequest.records",
+    ".tidemill.v1.OutputList.records",
     ".tidemill.v1.FetchedBatch.batch",
     ".tidemill.v1.Record",
     ".tidemill.v1.Header",

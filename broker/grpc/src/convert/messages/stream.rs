@@ -104,6 +104,7 @@ pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
         released: d.released,
         verdicts: d.retry.into_iter().map(verdict).collect(),
         gives_up: d.resumable,
+        ..Default::default()
     }
 }
 
@@ -116,6 +117,7 @@ fn assignment(a: PartitionAssignment) -> v1::PartitionAssignment {
         end: a.end.map(|end| end.0),
         recreated: a.recreated,
         grant: a.grant.into(),
+        refused: None,
     }
 }
 
@@ -131,6 +133,7 @@ fn delivery(d: PartitionDelivery) -> v1::PartitionDelivery {
         isolated: d.isolated,
         dead_letter: d.dead_letter,
         redriven: d.redriven.into_iter().map(redriven).collect(),
+        pending_letter: None,
     }
 }
 
