@@ -79,7 +79,7 @@ pub struct BookieConfig {
     /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
     /// seconds. Default: 10 minutes.
     pub gc_pass_ms: u64,
-    /// Time within which deleted records are erased, in milliseconds. Default: 0, which is none.
+    /// Time within which deleted records are erased, in milliseconds. Default: 30 days; 0 is none.
     pub erasure_time_ms: u64,
     /// Time between the starts of two scrubs, which verify all stored data, in milliseconds. Default: 7 days.
     pub scrub_interval_ms: u64,
@@ -124,7 +124,7 @@ impl Default for BookieConfig {
             repair_bytes_per_second: defaults::REPAIR_BYTES_PER_SECOND,
             balance_bytes_per_second: defaults::BALANCE_BYTES_PER_SECOND,
             gc_pass_ms: u64::try_from(defaults::GC_PASS.as_millis()).unwrap_or(600_000),
-            erasure_time_ms: 0,
+            erasure_time_ms: ErasureTime::DEFAULT_MS,
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),
             scrub_bytes_per_second: defaults::SCRUB_BYTES_PER_SECOND,
             waits_for_refill: false,

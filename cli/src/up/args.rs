@@ -53,7 +53,7 @@ pub(crate) struct UpArgs {
     /// File to which audit lines are also appended, as JSON. It is reopened after it is rotated. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(crate) audit_log_file: Option<PathBuf>,
-    /// Erase the bytes of deleted records from bookies and bucket within this time, such as 7d. Give it at every start. [default: none]
+    /// Erase the bytes of deleted records from bookies and bucket within this time, or 0 for none. Give it at every start. [default: 30d]
     #[arg(long, value_name = "DURATION", value_parser = parse_erasure_time)]
     pub(crate) erasure_time: Option<u64>,
     /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.

@@ -91,6 +91,7 @@ pub(crate) fn maintain(shared: &Shared, throttle: &dyn Fn(u64)) -> Result<bool, 
     }
     let mut worked = false;
     for lane in &shared.lanes {
+        erasure::save(shared, lane);
         reuse::erase_stale(shared, lane, throttle)?;
         worked |= usage::wants_packing(shared, lane) && sample::sample_segments(shared, lane);
         worked |= round(shared, lane, None, &|bytes| {
@@ -163,7 +164,8 @@ fn reclaim(
 ) -> Result<(), Stop> {
     let segments = || numbers.iter().filter_map(|n| lane.segment(*n));
     let done = step(segments().collect());
-    if done.is_err() {
+    // The survey leaves out a segment that awaits a repair, so the others need no pause.
+    if done.is_err() && !segments().any(|segment| segment.notes.lock().awaits_repair(shared)) {
         for segment in segments() {
             segment.notes.lock().retry_at = shared.config.clock.boottime() + RETRY_AFTER;
         }

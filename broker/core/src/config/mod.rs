@@ -258,7 +258,7 @@ impl Default for BrokerConfig {
             roll_bytes: defaults::ROLL_BYTES,
             roll_ms: ms(defaults::ROLL_AGE),
             idle_close_ms: ms(defaults::IDLE_CLOSE),
-            erasure_time_ms: 0,
+            erasure_time_ms: ErasureTime::DEFAULT_MS,
             retention_ms: ms(defaults::RETENTION),
             offsets_retention_ms: ms(defaults::OFFSETS_RETENTION),
             group_zone_settle_ms: ms(defaults::GROUP_ZONE_SETTLE),

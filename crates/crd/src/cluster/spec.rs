@@ -183,7 +183,7 @@ pub struct ClusterSpec {
     /// Default settings for the Topics of this Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_defaults: Option<TopicDefaults>,
-    /// Time within which deleted records are erased from bookies and bucket, such as 7d.
+    /// Time within which deleted records are erased from bookies and bucket, such as 7d. The default is 30d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erasure_time: Option<Duration>,
     /// Server configuration as ROLE.KEY, such as `broker.roll-bytes` or `bookie.gc-pass-ms`. A change restarts that role's pods.

@@ -87,6 +87,7 @@ struct Rest {
 fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
     let position = LanePosition { lane: s.uuid, segment: u64::from(s.last_number), group: s.last_group };
     let lane = Lane {
+        erasure: Mutex::default(),
         index: u16::try_from(index).unwrap_or(u16::MAX),
         uuid: s.uuid,
         queue: Queue::new(queue_bytes),

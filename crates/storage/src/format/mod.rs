@@ -3,6 +3,7 @@
 pub(crate) mod codec;
 pub(crate) mod control;
 pub(crate) mod cookie;
+pub(crate) mod deletions;
 pub(crate) mod footer;
 pub(crate) mod group;
 pub(crate) mod header;

@@ -72,6 +72,7 @@ pub(crate) struct Lane {
     pub(crate) packed_away_bytes: AtomicU64,
     /// Whether its data is usually deleted before it would be sorted.
     pub(crate) is_short_lived: AtomicBool,
+    pub(crate) erasure: Mutex<crate::rewrite::erasure::Saved>,
 }
 
 impl Lane {

@@ -105,6 +105,7 @@ pub(crate) fn is_reusable(shared: &Shared, segment: &Segment, was_sorted: bool) 
     // Damage may come from bad sectors.
     let is_damaged = || {
         segment.keep.load(Ordering::Relaxed)
+            || segment.notes.lock().had_damage()
             || shared.damage.segments.lock().contains_key(&(segment.lane, segment.number))
     };
     shared.reuses()

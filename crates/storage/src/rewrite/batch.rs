@@ -8,7 +8,7 @@ use tidemill_types::EntryId;
 
 use super::{
     Purpose, Stop,
-    copy::{Live, keep, kept},
+    copy::{Live, await_repair, keep, kept},
 };
 use crate::{
     lookup::corrupt,
@@ -84,6 +84,6 @@ impl<'a> BatchReader<'a> {
     /// Notes that these entries are damaged.
     pub(super) fn damaged(&self, l: &Live) -> Stop {
         corrupt(self.shared, Key { ledger: l.ledger, entry: EntryId(l.entry) }, l.count);
-        keep(&l.segment)
+        await_repair(&l.segment, l.ledger, l.entry)
     }
 }

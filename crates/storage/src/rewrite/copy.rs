@@ -26,6 +26,7 @@ use crate::{
     lane::{Lane, seal},
     ledger::Located,
     lookup::{self, Resolved},
+    scrub::check::BadPart,
     segment::{IndexError, Segment},
     shared::Shared,
 };
@@ -90,7 +91,14 @@ pub(super) fn kept(error: &io::Error, segment: &Segment) -> Stop {
     Stop::Kept
 }
 
-/// Damage in a source: it is kept while anything in it is live, so that what it held is never denied (R14).
+/// A damaged entry in a source: the source is kept until that entry is repaired (R14).
+pub(super) fn await_repair(segment: &Segment, ledger: LedgerId, entry: i64) -> Stop {
+    tracing::warn!(path = %segment.path.display(), ledger = ledger.0, entry, "a segment is rewritten once its corrupt entry is repaired");
+    segment.notes.lock().damaged_entry = Some((ledger, entry));
+    Stop::Kept
+}
+
+/// Damaged metadata in a source: it is kept while anything in it is live, so that what it held is never denied (R14).
 pub(super) fn keep(segment: &Segment) -> Stop {
     tracing::error!(path = %segment.path.display(), "a segment is corrupt, so it is not rewritten");
     segment.keep.store(true, Ordering::Relaxed);
@@ -115,17 +123,32 @@ fn live(
     for source in sources {
         let Some(footer) = source.footer.get() else { return Err(keep(source)) };
         let runs = source.read_runs(footer).map_err(|e| index_error(&e, source))?;
+        let lost_page =
+            shared.damage.segments.lock().get(&(lane.index, source.number)) == Some(&BadPart::Page);
         for run in runs {
             let Some(ledger) = shared.ledgers.get(run.ledger) else { continue };
             ledgers.entry(run.ledger).or_insert_with(|| Arc::clone(&ledger));
-            for row in run.row..run.row + run.count {
-                let (entry, _) =
-                    source.row(&shared.cache, run.first, row).map_err(|e| index_error(&e, source))?;
+            let entries: Result<Vec<i64>, IndexError> = (run.row..run.row + run.count)
+                .map(|row| source.row(&shared.cache, run.first, row).map(|(entry, _)| entry))
+                .collect();
+            let entries = match entries {
+                Ok(entries) => entries,
+                // The scrub could not rebuild the page, so each entry that it may have named must be found elsewhere.
+                Err(IndexError::Damaged) if lost_page => (run.first..=run.last).collect(),
+                Err(e) => return Err(index_error(&e, source)),
+            };
+            for entry in entries {
                 let located = ledger.state.lock().locate(entry);
                 let Located::Sealed(extents) = located else { continue };
                 match lookup::resolve(shared, lane, &extents, entry) {
                     Resolved::At(s, place) if sources.iter().any(|source| source.number == s.number) => {
                         append(&mut out, Live { ledger: run.ledger, entry, count: 1, segment: s, place });
+                    }
+                    Resolved::Failed(IndexError::Damaged)
+                        if lost_page || shared.damage.has(run.ledger, entry) =>
+                    {
+                        shared.damage.note(run.ledger, entry, entry);
+                        return Err(await_repair(source, run.ledger, entry));
                     }
                     Resolved::Failed(e) => return Err(index_error(&e, source)),
                     Resolved::At(..) | Resolved::Absent | Resolved::Moved => {}

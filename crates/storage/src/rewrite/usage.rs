@@ -2,6 +2,8 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
+use tidemill_types::LedgerId;
+
 use super::{
     candidates,
     cleaner::{FIXED_BYTES, Goals, OrderGoal, Usage, is_under_pressure, needed_share},
@@ -27,8 +29,22 @@ pub(crate) struct Notes {
     pub(super) retry_at: Duration,
     /// It holds a deleted ledger, and is rewritten from this `boottime` on. Always `None` without an erasure time.
     pub(super) erase_at: Option<Duration>,
+    /// The damaged entry that last stopped a copy of it.
+    pub(super) damaged_entry: Option<(LedgerId, i64)>,
     pub(super) saving: Saving,
     pub(super) scatter: Scatter,
+}
+
+impl Notes {
+    /// Whether a copy has met a damaged entry in the segment, even if that is repaired by now.
+    pub(crate) fn had_damage(&self) -> bool {
+        self.damaged_entry.is_some()
+    }
+
+    /// Whether the segment must stay until a damaged entry is replaced or collected, so that the entry is never denied (R14).
+    pub(super) fn awaits_repair(&self, shared: &Shared) -> bool {
+        self.damaged_entry.is_some_and(|(ledger, entry)| shared.damage.has(ledger, entry))
+    }
 }
 
 /// Whether the space that packing would save counts as waste. On a disk with room it is not worth the writes.
@@ -65,7 +81,8 @@ pub(super) fn survey(shared: &Shared, lane: &Lane, order: Option<OrderGoal>) -> 
     let mut all = Vec::new();
     for (segment, file, is_newest) in newest.chain(others) {
         let (notes, live) = (segment.notes.lock(), segment.live());
-        if live > 0 && (now < notes.retry_at || segment.keep.load(Ordering::Relaxed)) {
+        let is_kept = segment.keep.load(Ordering::Relaxed) || notes.awaits_repair(shared);
+        if live > 0 && (now < notes.retry_at || is_kept) {
             continue;
         }
         let (needed, peak) = if live == 0 { (0, 0) } else { estimate(shared, &segment, file) };
@@ -78,7 +95,7 @@ pub(super) fn survey(shared: &Shared, lane: &Lane, order: Option<OrderGoal>) -> 
             peak,
             is_newest,
             is_due: notes.erase_at.is_some_and(|at| at <= now),
-            // Only its checkpoint is damaged, or it would be kept. The copy needs none.
+            // Only its checkpoint or an index page is damaged, or it would be kept. The copy needs neither once the page's entries are repaired.
             is_damaged: shared.damage.segments.lock().contains_key(&(lane.index, segment.number)),
             order: notes.scatter.order(&segment, now),
         });

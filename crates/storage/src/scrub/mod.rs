@@ -132,8 +132,9 @@ fn check_sealed(
         None => shared.damage.segments.lock().remove(&key),
     };
     add(&shared.counters.scrub_damaged_segments, u64::from(known.is_none()));
-    // The damage may have stopped a rewrite before. Without its index, a segment must stay (R14).
-    segment.keep.store(checked.bad_part.is_some_and(|part| part != BadPart::Checkpoint), Ordering::Relaxed);
+    // The damage may have stopped a rewrite before. Without its index, a segment must stay (R14). A rewrite waits for the entries of a lost page.
+    let must_stay = matches!(checked.bad_part, Some(BadPart::Header | BadPart::Footer | BadPart::Directory));
+    segment.keep.store(must_stay, Ordering::Relaxed);
     match checked.bad_part {
         None => tracing::warn!(%path, part = ?found, "rebuilt the corrupt metadata of a segment"),
         Some(BadPart::Checkpoint) => {

@@ -199,3 +199,38 @@ fn a_new_erasure_time_covers_earlier_deletions() {
     world.pass(30);
     world.check("after a start with the setting");
 }
+
+#[test]
+fn a_restart_rewrites_neither_clean_segments_nor_others_before_their_time() {
+    let mut world = World::new(1, true);
+    world.write(40, 7_000);
+    world.write(1, 0);
+    world.pass(10);
+    let segments = world.bench.disk.list(Path::new("/lane0")).unwrap();
+    let oldest =
+        segments.iter().filter(|item| item.name.ends_with(".seg")).map(|item| &item.name).min().unwrap();
+    // The segment is still active, so its index will not show the deletion.
+    world.delete(2);
+    world.pass(ERASURE_SECONDS / 8);
+    world.crash(CrashPlan::LoseAll);
+    world.pass(ERASURE_SECONDS / 8 - 10);
+    assert_eq!(world.engine.stats().rewritten_bytes, 0);
+    world.pass(20);
+    world.check("after the deadline");
+    assert!(world.bench.disk.open(&Path::new("/lane0").join(oldest), OpenMode::Read).is_ok());
+}
+
+#[test]
+fn the_default_begins_with_its_first_start_and_restarts_do_not_delay_it() {
+    let mut world = with_a_small_deletion(false);
+    world.bench.config.erasure = ErasureTime::from_ms(ErasureTime::DEFAULT_MS);
+    let wait = world.bench.config.erasure.unwrap().wait();
+    for _ in 0..2 {
+        world.crash(CrashPlan::KeepAll);
+        world.pass(10);
+        assert_eq!(world.engine.stats().rewritten_bytes, 0);
+        world.bench.clock.advance(wait / 2);
+    }
+    world.pass(30);
+    assert_eq!(world.stored(), world.live.keys().copied().collect());
+}

@@ -13,11 +13,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::common::*;
 use tidemill_storage::*;
+use tidemill_types::erasure::ErasureTime;
 
 const ENTRY: u64 = 4 << 10;
 /// Each topic starts a new ledger after this many hours.
 const ROLL_HOURS: u64 = 4;
 const HOURS: u64 = 30 * 24;
+/// The engine's clock advances by this much in each hour. Only erasure depends on the time, and sorting is left out.
+const HOUR_MS: u64 = 5_000;
 
 /// For each topic, its percentage of the writes and its retention in hours.
 type Mix = &'static [(u64, u64)];
@@ -39,9 +42,10 @@ struct Figures {
     refused: f64,
 }
 
-/// Writes at the rate at which live data takes `live_percent` of the disk.
-fn month(mix: Mix, disk_mib: u64, live_percent: u64) -> Figures {
+/// Writes at the rate at which live data takes `live_percent` of the disk. With `erasure_days` of 0, there is no erasure time.
+fn month(mix: Mix, disk_mib: u64, live_percent: u64, erasure_days: u64) -> Figures {
     let mut bench = Bench::new(1, 1);
+    bench.config.erasure = ErasureTime::from_ms(erasure_days * 24 * HOUR_MS);
     (bench.config.segment_bytes, bench.config.reserve_bytes) = (1 << 20, 256 << 10);
     bench.config.group_bytes = 256 << 10;
     bench.config = bench.config.clone().with_fitting_headroom();
@@ -80,8 +84,7 @@ fn month(mix: Mix, disk_mib: u64, live_percent: u64) -> Figures {
                 collect(&engine, ledger_of(topic, expired));
             }
         }
-        // Cleaning does not depend on the time, and sorting is left out.
-        bench.clock.advance(Duration::from_secs(5));
+        bench.clock.advance(Duration::from_millis(HOUR_MS));
         engine.step();
         let lane = engine.info().lanes.remove(0);
         if hour >= HOURS / 2 {
@@ -105,7 +108,7 @@ fn dead_bytes_cost_no_writes_on_a_disk_with_room_and_never_fill_one() {
     let mut all = Vec::new();
     for mix in mixes {
         for &load in loads {
-            let figures = month(mix, disk_mib, load);
+            let figures = month(mix, disk_mib, load, 0);
             println!("{mix:?}, {load}% live: {figures:.3?}");
             all.push((*mix, load, figures));
         }
@@ -115,4 +118,25 @@ fn dead_bytes_cost_no_writes_on_a_disk_with_room_and_never_fill_one() {
         assert!(figures.space < 2.0, "{mix:?}, {load}%: {figures:?}");
         assert!(load > 35 || figures.writes < 1.7, "{mix:?}, {load}%: {figures:?}");
     }
+}
+
+#[test]
+#[expect(clippy::print_stdout, reason = "shown with --nocapture")]
+fn the_default_erasure_time_is_the_shortest_that_adds_under_a_tenth_to_the_writes() {
+    let is_full = std::env::var_os("TIDEMILL_FULL").is_some();
+    let (mixes, disk_mib, loads): (&[Mix], _, &[u64]) =
+        if is_full { (&[EQUAL, TWO, THREE], 128, &[35, 50, 75]) } else { (&[TWO], 32, &[35]) };
+    let mut highest = [(7, 0.0), (14, 0.0), (30, 0.0)];
+    for mix in mixes {
+        for &load in loads {
+            let without = month(mix, disk_mib, load, 0).writes;
+            for (days, highest) in &mut highest {
+                let added = month(mix, disk_mib, load, *days).writes / without - 1.0;
+                println!("{mix:?}, {load}% live, erasure time of {days} days: {:+.1}%", added * 100.0);
+                *highest = added.max(*highest);
+            }
+        }
+    }
+    let shortest = highest.iter().find(|(_, added)| *added < 0.1).map(|(days, _)| days * 86_400_000);
+    assert_eq!(shortest, Some(ErasureTime::DEFAULT_MS), "{highest:?}");
 }

@@ -118,6 +118,44 @@ fn a_flipped_bit_is_found_told_and_mended() {
     assert_eq!(read(&engine, 2, 6), ReadOutcome::Entry(entry(2, 6)));
 }
 
+#[test]
+fn a_segment_is_cleaned_as_soon_as_its_damaged_entries_are_repaired() {
+    for loses_page in [false, true] {
+        let (bench, engine) = filled(39, 1);
+        let (path, bytes) = files(&bench, 0).swap_remove(0);
+        if loses_page {
+            flip(&bench, &path, bytes.len() as u64 - 3 * 4096 + 20, 1);
+            damage_first_group(&bench, &path);
+            pass(&engine);
+        } else {
+            flip(&bench, &path, place(&bench, 2, 1).1 + 40, 0);
+        }
+        for ledger in [1, 3] {
+            assert_eq!(collect(&engine, ledger), Some(WriteOutcome::Ok));
+        }
+        let is_kept = || {
+            for _ in 0..50 {
+                engine.maintain(&|_| {}).unwrap();
+            }
+            files(&bench, 0).iter().any(|(other, _)| *other == path)
+        };
+        assert!(is_kept());
+        assert_eq!(read(&engine, 2, 1), ReadOutcome::Corrupt);
+        for (ledger, ranges) in engine.damaged() {
+            for e in ranges.iter().flat_map(|r| r.first.0..=r.last.0) {
+                assert_eq!(add(&engine, entry(ledger.0, e), AddKind::Recovery), Some(AddOutcome::Ok));
+            }
+        }
+        assert!(!is_kept(), "loses a page: {loses_page}");
+        drop(engine);
+        bench.disk.crash(CrashPlan::LoseAll);
+        let (engine, _) = bench.boot();
+        for e in 0..100 {
+            assert_eq!(read(&engine, 2, e), ReadOutcome::Entry(entry(2, e)));
+        }
+    }
+}
+
 /// A repair that asks after a restart what is held must not be told of a damaged copy.
 #[test]
 fn what_is_damaged_is_known_after_a_restart() {
