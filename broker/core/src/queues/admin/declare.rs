@@ -7,7 +7,7 @@ use tidemill_auth::credential;
 use tidemill_queue::{Filter, Options, Overflow, Sharing, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
 
-use super::{QueueAdmin, restored::declared_over, stored::exists};
+use super::{QueueAdmin, create::exists, restored::declared_over};
 use crate::{
     access::{
         Declaration, Permission, RequestContext, Resource, authorize_or_manage, permits, require_caller,

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName};
 
-use super::{QueueAdmin, stored::exists};
+use super::{QueueAdmin, create::exists};
 use crate::{
     access::{Declaration, RequestContext, keep_protection},
     api::{Existing, QueueSpec},

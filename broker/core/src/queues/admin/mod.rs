@@ -2,8 +2,12 @@
 
 mod chosen;
 mod closing;
+mod configure;
+mod create;
 mod declare;
 pub(super) mod delete;
+mod describe;
+mod drain;
 mod existing;
 mod inspect;
 mod mirrored;
@@ -12,7 +16,6 @@ mod pause;
 mod redrive;
 mod redrive_group;
 mod restored;
-mod stored;
 mod topic_deletion;
 
 use std::sync::Arc;
@@ -22,7 +25,14 @@ use super::{
     temporary::TemporaryQueues,
 };
 use crate::{
-    admin::Admin, control::Control, groups::Groups, metadata::Metadata, node::Node, produce::Writes,
+    access::{Permission, RequestContext, Resource},
+    admin::Admin,
+    control::Control,
+    error::RequestError,
+    groups::Groups,
+    metadata::Metadata,
+    node::Node,
+    produce::Writes,
 };
 
 /// Creates, describes, changes, purges, redrives and deletes queues.
@@ -60,5 +70,10 @@ impl QueueAdmin {
             temporary,
             configs,
         }
+    }
+
+    async fn admit_queue_admin(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
+        let admitted = self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await;
+        admitted.map_err(|error| ctx.queue_denial(Permission::Manage, name, error))
     }
 }

@@ -1,11 +1,11 @@
-//! Creates, changes, lists and purges queues through any broker.
+//! Creates a stored queue, with its topic and its dead-letter queue.
 
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, Settings, Version,
+    ErrorCode, GroupConfig, GroupMode, GroupName, Version,
     meta::{QueueChange, Rejection},
 };
 
@@ -15,21 +15,17 @@ use super::{
     restored::{declared_over, with_protection},
 };
 use crate::{
-    access::{
-        Declaration, Permission, RequestContext, Resource, Steps, Work, authorize, authorize_or_manage,
-    },
-    api::{Existing, QueueAccounts, QueueInfo, QueueSpec, QueueStats},
-    audit::Change,
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, authorize_or_manage},
+    api::{Existing, QueueInfo, QueueSpec},
     error::{RequestError, quoted},
     names::group_name,
     queues::{
-        calls::requests::{Account, Purge, Redrive},
         catalog::{
-            definition::{self, Definition, is_queue, topic_names},
-            grants::{authorize_config, authorize_sources, check_visible},
+            definition::{self, Definition, is_queue},
+            grants::authorize_config,
             own_topic::topic_config,
         },
-        configs::{change::ATTEMPTS, checks::compacted},
+        configs::checks::compacted,
     },
     tenants::Addition,
 };
@@ -254,198 +250,6 @@ impl QueueAdmin {
             self.replace_held_settings(ctx, name, old, settings).await?;
             self.release_declared(ctx, name, &spec.settings, &spec.topic_config).await
         })
-    }
-
-    /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
-    /// keep their filter and delay, and are not removed any sooner. It ends the hold of a restore only if it names every setting
-    /// that can remove messages.
-    ///
-    /// # Errors
-    /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, an invalid setting, or one that would lose messages.
-    pub fn configure_queue<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        changes: &'a [(String, Option<String>)],
-    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
-        self.change_settings(ctx, name, changes, None)
-    }
-
-    /// [`Self::configure_queue`], on behalf of a declaration if `declared` has the settings of the queue that it would create.
-    /// The hold of a restore then ends only if the queue removes no messages that such a new one would keep.
-    ///
-    /// # Errors
-    /// As [`Self::configure_queue`].
-    pub fn change_settings<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        changes: &'a [(String, Option<String>)],
-        declared: Option<&'a Settings>,
-    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
-        Box::pin(async move {
-            self.admit_queue_admin(ctx, name).await?;
-            RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
-            let (name, mut attempts) = (group_name(name)?, 0);
-            let old = loop {
-                attempts += 1;
-                self.metadata.refresh_metadata(ctx).await?;
-                let old = self.catalog.definition(&name)?;
-                old.check_stored("configure")?;
-                let mut config = old.record.config.clone();
-                config.settings = visible_settings(&config.settings);
-                for (key, value) in changes {
-                    config.settings.set(key, value.clone());
-                }
-                let options = definition::validate(&name, &config)?;
-                authorize_config(ctx, &name, Some(&old.record.config), &config)?;
-                if options.dead_letter_topic != old.options.dead_letter_topic {
-                    self.configs.check_dead_letter_topic(&options)?;
-                }
-                if options.topics != old.options.topics {
-                    topic_names(&name, &options)
-                        .try_for_each(|topic| self.configs.check_topic(keys::TOPICS, topic))?;
-                }
-                match self
-                    .configs
-                    .replace_config(ctx, name.clone(), Some(old.record.version), Some(config))
-                    .await
-                {
-                    Ok(_) => break old.record,
-                    Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
-                    Err(e) => return Err(e),
-                }
-            };
-            self.metadata.refresh_metadata(ctx).await?;
-            if let Some(declared) = declared {
-                self.release_declared(ctx, &name, declared, &HashMap::new()).await?;
-            } else {
-                let named: Vec<&str> = changes.iter().map(|(key, _)| key.as_str()).collect();
-                self.catalog.release_if_confirmed(ctx, &name, &old.config.settings, &named).await?;
-            }
-            let destinations = [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY];
-            if changes.iter().any(|(key, value)| value.is_some() && destinations.contains(&key.as_str())) {
-                self.configs.take_over(ctx, &name).await?;
-            }
-            let queue = self.catalog.definition(&name)?;
-            self.sends.fix_start(ctx, &queue).await?;
-            Ok(queue.info_for(ctx, &self.catalog))
-        })
-    }
-
-    pub(super) async fn admit_queue_admin(
-        &self,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<(), RequestError> {
-        let admitted = self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await;
-        admitted.map_err(|error| ctx.queue_denial(Permission::Manage, name, error))
-    }
-
-    /// A queue's current definition and counts.
-    ///
-    /// # Errors
-    /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
-    pub fn describe_queue<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<(QueueInfo, QueueStats), RequestError>> {
-        Box::pin(async move { self.queue_accounts(ctx, name).await.map(|(info, all)| (info, all.stats)) })
-    }
-
-    /// [`Self::describe_queue`] with all counts.
-    ///
-    /// # Errors
-    /// As [`Self::describe_queue`].
-    pub fn queue_accounts<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<(QueueInfo, QueueAccounts), RequestError>> {
-        Box::pin(async move {
-            authorize(ctx, Permission::Describe, Resource::Group(name))?;
-            let queue = self.catalog.current_definition(ctx, &group_name(name)?).await?;
-            let accounts = self.calls.call_queue(ctx, queue.name(), Account).await?;
-            Ok((queue.info_for(ctx, &self.catalog), accounts))
-        })
-    }
-
-    /// Removes all messages that were sent before the call, including leased ones, and returns their number. Their
-    /// deduplication IDs can be used again. Other queues and consumers of the topics are not affected. On full disks it
-    /// truncates the topics, if they delete on acknowledgement and no other queue reads them.
-    ///
-    /// # Errors
-    /// `UNKNOWN_QUEUE`, `DISK_FULL`, `WRONG_STATE` while an earlier transaction stays open, or the coordinator or a
-    /// partition did not respond in time.
-    pub fn purge_queue<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<u64, RequestError>> {
-        Box::pin(async move {
-            self.admit_queue_admin(ctx, name).await?;
-            let queue = self.catalog.find_queue(ctx, name).await?;
-            authorize_sources(ctx, queue.name(), &queue.record.config)?;
-            queue.check_owner(ctx)?;
-            let audit = self.catalog.audit_purge(ctx, &queue).await;
-            let purged = self.calls.call_queue(ctx, queue.name(), Purge).await;
-            let purged = audit.finish_with(purged, |count, change| change.with("messages", count)).await?;
-            // In the other order, the ID of a message that is sent in between would outlive it.
-            Box::pin(self.configs.reset_deduplication(ctx, &queue)).await?;
-            Ok(purged)
-        })
-    }
-
-    /// Moves up to `max` waiting messages of the queue `name` to the queue `destination`, or else each to the queue that
-    /// gave it up, and returns their number. It stops early if time runs short, so repeat it until it returns 0.
-    /// Messages stay if their queue is gone or at its length limit.
-    ///
-    /// # Errors
-    /// `UNKNOWN_QUEUE`, or `WRONG_STATE` while an earlier transaction stays open. After `OUTCOME_UNKNOWN` some messages
-    /// may have moved or still move; none is lost or duplicated.
-    pub fn redrive_queue<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        destination: Option<&'a str>,
-        max: Option<u64>,
-    ) -> BoxFuture<'a, Result<u64, RequestError>> {
-        Box::pin(async move {
-            self.admit_queue_admin(ctx, name).await?;
-            let queue = self.catalog.find_queue(ctx, name).await?;
-            authorize_sources(ctx, queue.name(), &queue.record.config)?;
-            queue.check_stored("redrive")?;
-            let destination = self.redrive_destination(ctx, name, destination).await?;
-            let audit = ctx
-                .audit(Change::group("redrive queue", name).with_some("destination", destination.as_ref()))
-                .await;
-            let redrive = Redrive { destination, max: max.unwrap_or(u64::MAX) };
-            let moved = self.calls.call_queue(ctx, queue.name(), redrive).await;
-            let moved = audit.finish_with(moved, |count, change| change.with("messages", count)).await?;
-            ctx.principal.charge_work(Work::Items(usize::try_from(moved).unwrap_or(usize::MAX)));
-            Ok(moved)
-        })
-    }
-
-    /// Checks the destination of a redrive out of the queue `source`, if it has one.
-    pub(super) async fn redrive_destination(
-        &self,
-        ctx: &RequestContext,
-        source: &str,
-        destination: Option<&str>,
-    ) -> Result<Option<GroupName>, RequestError> {
-        ctx.authorize_diversion(source)?;
-        let Some(destination) = destination else { return Ok(None) };
-        if destination == source {
-            return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
-        }
-        ctx.require_queue(Permission::Write, destination)?;
-        let destination = self.catalog.find_queue(ctx, destination).await?;
-        let topic = self.catalog.first_topic(&destination)?;
-        check_visible(ctx, destination.name(), Permission::Write, &topic.name)?;
-        authorize_or_manage(ctx, Permission::Write, Resource::Topic(&topic.name))?;
-        Ok(Some(destination.name().clone()))
     }
 
     /// Creates a queue together with its topic, without waiting for an owner. The caller has authorized and validated
