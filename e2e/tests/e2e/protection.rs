@@ -246,8 +246,15 @@ fn manifests_keep_what_is_protected_until_one_lifts_that() -> Result<()> {
         let result = run("apply -f -", &shorter).map_err(|error| format!("{error:#}"));
         assert!(result.as_ref().is_err_and(|error| error.contains("DeletionProtected")), "{result:?}");
     }
-    run("apply -f -", &orders(json!({ "retention": { "time": "100d" } })))?;
-    for manifests in &all {
+    // Neither the objects nor a Cluster ask for the protection any more.
+    let unstated = [
+        object("Topic", "orders", json!({ "retention": { "time": "100d" } })),
+        object("Topic", "jobs", json!({}))
+            + &object("ConsumerGroup", "jobs", json!({ "mode": "Queue", "deletionPolicy": "Delete" })),
+    ];
+    for manifests in &unstated {
+        run("apply -f -", manifests)?;
+        run("diff -f -", manifests)?;
         run("delete -f - --yes", manifests)?;
     }
     assert_eq!(set.run("consume orders --until-end")?.lines().count(), 3);

@@ -80,6 +80,7 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
             "copies"
             | "ackQuorum"
             | tidemill_types::rebuild::RESTORE_SETTINGS
+            | tidemill_types::protection::RETENTION_FLOOR_KEY
             | tidemill_types::hold::RESTORE_HOLD => None,
             name if tidemill_types::mirror::MIRROR_KEYS.contains(&name) => None,
             _ if defaults.get(key) == Some(value) => None,

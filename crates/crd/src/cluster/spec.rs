@@ -368,7 +368,8 @@ pub struct TopicDefaults {
     /// Maximum size of each partition, such as 10Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_bytes: Option<Quantity>,
-    /// If true, each Topic has deletion protection unless it sets `deletionProtection` to false.
+    /// If true, each Topic has deletion protection unless it sets `deletionProtection` to false. Removing this default, or setting
+    /// it to false, lifts no protection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
 }

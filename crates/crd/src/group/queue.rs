@@ -82,8 +82,6 @@ pub(crate) fn settings(spec: &ConsumerGroupSpec) -> Result<BTreeMap<String, Stri
     let mut spec = spec.clone();
     let mut seen = BTreeSet::new();
     spec.topics.retain(|topic| seen.insert(topic.clone()));
-    // False is not sent, so it also works below the key's feature level.
-    spec.deletion_protection = spec.deletion_protection.filter(|on| *on);
     let spec = json!(spec);
     for setting in TABLE.iter().map(|row| &row.setting) {
         for (key, value) in values_of(setting, &spec) {

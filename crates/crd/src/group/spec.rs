@@ -122,7 +122,8 @@ pub struct ConsumerGroupSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<Reset>,
     /// If true, the queue and its topics refuse their deletion, a purge and every change that removes messages sooner, through any
-    /// protocol. Deleting this object then keeps the queue. For the modes Queue and FifoQueue only.
+    /// protocol. Deleting this object then keeps the queue. Only false lifts the protection, and leaving the field out does not.
+    /// For the modes Queue and FifoQueue only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
     /// What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the

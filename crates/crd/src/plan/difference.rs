@@ -6,7 +6,10 @@ use tidemill_topic_config::{
     predict,
     roll::{roll_bytes, roll_ms},
 };
-use tidemill_types::TopicConfig;
+use tidemill_types::{
+    TopicConfig,
+    protection::{RETENTION_FLOOR_KEY, TOPIC_KEY},
+};
 
 use super::{TopicObserved, TopicSeen};
 use crate::topic::TopicConfigWish as TopicWish;
@@ -19,6 +22,13 @@ pub(super) fn differences(wish: &TopicWish, topic: &TopicSeen, seen: &TopicObser
     }
     let mut wanted = effective(wish, seen);
     wanted.extend(derived(wish, topic, &seen.defaults));
+    // A topic that stays protected keeps the default retention that it had before the brokers lowered theirs.
+    if let Some(floor) = topic.config.get(RETENTION_FLOOR_KEY)
+        && wish.config.get(TOPIC_KEY).is_some_and(|on| on == "true")
+        && !wish.config.contains_key("retention.ms")
+    {
+        wanted.extend([RETENTION_FLOOR_KEY, "retention.ms"].map(|key| (key.to_owned(), floor.clone())));
+    }
     let mut keys: Vec<&String> = wanted.keys().chain(topic.config.keys()).collect();
     // Only a mirror sets these, and applying the topic again would not remove them.
     keys.retain(|key| !tidemill_types::mirror::MIRROR_KEYS.contains(&key.as_str()));

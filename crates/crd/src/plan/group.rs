@@ -236,9 +236,12 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     if let Some(verdict) = seen.gate.verdict() {
         return GroupPlan::of(verdict);
     }
-    let wish = wish(object.group);
+    let mut wish = wish(object.group);
     let none = GroupSeen::default();
     let group = seen.group.as_ref().unwrap_or(&none);
+    let stored =
+        group.config.as_ref().filter(|stored| stored.mode == wish.mode).map(|stored| &stored.settings);
+    super::protection::inherit(&mut wish.settings, stored, tidemill_types::protection::QUEUE_KEY);
     let (mut plan, has) = claim(object, &wish, group);
     if !has {
         return plan;
@@ -283,12 +286,6 @@ fn claim(object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) -> (Group
             h.owner
         );
         return (GroupPlan::new(Outcome::Rejected, "Conflict", why), false);
-    }
-    let is_adopted = holder.is_none() || other.is_some();
-    let is_protected = group.config.as_ref().is_some_and(GroupWish::is_protected);
-    if is_adopted && is_protected && object.group.spec.deletion_protection.is_none() {
-        let why = super::refusal::unstated_protection("queue", name);
-        return (GroupPlan::new(Outcome::Rejected, "DeletionProtected", why), false);
     }
     let own = Claim { uid: object.uid.to_owned(), owner: object.owner.to_owned() };
     if holder == Some(&own) && group.config.as_ref() == Some(wish) {

@@ -19,6 +19,7 @@ mod handover;
 mod limits;
 mod mirror;
 mod policies;
+mod protection;
 mod refusal;
 mod schema;
 mod schema_refs;

@@ -80,10 +80,3 @@ pub fn refused(r: &Refusal) -> Verdict {
         _ => Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, message),
     }
 }
-
-/// Why an object cannot adopt something protected: it would lift a protection that its author may not know of.
-pub(super) fn unstated_protection(kind: &str, name: &str) -> String {
-    format!(
-        "{kind} {name} already exists and has deletion protection; set spec.deletionProtection to true to keep that, or to false to lift it"
-    )
-}

@@ -192,10 +192,11 @@ pub fn plan_topic(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
         return TopicPlan::new(verdict);
     }
     let name = object.topic.metadata.name.as_deref().unwrap_or_default();
-    let wish = match wish(name, spec, object.defaults) {
+    let mut wish = match wish(name, spec, object.defaults) {
         Ok(wish) => wish,
         Err(r) => return TopicPlan::rejected("InvalidSpec", r.to_string()),
     };
+    super::protection::inherit(&mut wish.config, seen.topic.as_ref().map(|topic| &topic.config), TOPIC_KEY);
     let mut plan = match &seen.topic {
         None => apply(object, &wish, "Creating", format!("topic {} is being created", wish.name)),
         Some(topic) if topic.is_mirror_topic() && wish.partitions > topic.partitions => {
@@ -314,12 +315,6 @@ fn of_existing(
                 return TopicPlan::rejected("Exists", why);
             }
             None if shrinks => return shrink(wish, topic),
-            None if has_protection(topic) && object.topic.spec.protection(object.defaults).is_none() => {
-                return TopicPlan::rejected(
-                    "DeletionProtected",
-                    super::refusal::unstated_protection("topic", name),
-                );
-            }
             None => {
                 let mut plan = apply(object, wish, "Adopting", format!("topic {name} is being adopted"));
                 // It matches. The quorum would disagree where only one side names a default, as an export does.

@@ -107,7 +107,8 @@ pub struct TopicSpec {
     #[serde(default)]
     pub adoption: Adoption,
     /// If true, the topic refuses its deletion, a truncation, a mirror's resync and every change that deletes records sooner, through
-    /// any protocol. Deleting this object then keeps the topic. Defaults to the Cluster's `topicDefaults`, or else to false.
+    /// any protocol. Deleting this object then keeps the topic. Only false lifts the protection. Without this field, the topic keeps
+    /// the protection that it has, or gets it from the Cluster's `topicDefaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
     /// What happens to the topic when this object is deleted. Delete deletes it, Retain keeps it, and DeleteIfEmpty waits until it has no
@@ -290,13 +291,19 @@ impl TopicSpec {
     /// Whether it asks for deletion protection, itself or through the `defaults` of its Cluster.
     #[must_use]
     pub fn is_protected(&self, defaults: Option<&crate::cluster::TopicDefaults>) -> bool {
-        self.protection(defaults) == Some(true)
+        self.protection().or_else(|| defaults?.deletion_protection) == Some(true)
     }
 
-    /// `None` if neither it nor its Cluster mentions deletion protection.
-    pub(crate) fn protection(&self, defaults: Option<&crate::cluster::TopicDefaults>) -> Option<bool> {
-        let in_config = self.config.get(tidemill_types::protection::TOPIC_KEY).map(|value| value == "true");
-        self.deletion_protection.or(in_config).or_else(|| defaults?.deletion_protection)
+    /// Whether it lifts the protection that its topic may have. Only its own `false` does, and no default.
+    #[must_use]
+    pub fn lifts_protection(&self) -> bool {
+        self.protection() == Some(false)
+    }
+
+    fn protection(&self) -> Option<bool> {
+        let in_config =
+            self.config.get(tidemill_types::protection::TOPIC_KEY).filter(|value| !value.is_empty());
+        self.deletion_protection.or(in_config.map(|value| value == "true"))
     }
 }
 

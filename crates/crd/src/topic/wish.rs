@@ -66,6 +66,10 @@ pub(crate) fn wish(
     // The Cluster's default may protect it too.
     if spec.is_protected(defaults) {
         config.insert(TOPIC_KEY.to_owned(), true.to_string());
+    } else if spec.lifts_protection() {
+        config.entry(TOPIC_KEY.to_owned()).or_insert_with(|| false.to_string());
+    } else {
+        config.remove(TOPIC_KEY);
     }
     let empty = TopicDefaults::default();
     let defaults = defaults.unwrap_or(&empty);
@@ -225,7 +229,7 @@ mod tests {
             ("", None, None),
             ("", Some(&protecting), Some("true")),
             ("deletionProtection: true", None, Some("true")),
-            ("deletionProtection: false", Some(&protecting), None),
+            ("deletionProtection: false", Some(&protecting), Some("false")),
             ("config: {deletion.protection: 'false'}", Some(&protecting), Some("false")),
         ] {
             let config =

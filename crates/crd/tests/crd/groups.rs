@@ -444,17 +444,16 @@ proptest! {
 }
 
 #[test]
-fn adopting_a_protected_queue_needs_a_word_on_the_protection() {
+fn only_an_explicit_false_lifts_the_protection_of_a_queue() {
     let mut queue = group("billing", json!({"mode": "Queue", "deletionProtection": true}));
     let actions = plan_group(object(&queue, "1"), &observed(None)).actions;
     let [GroupAction::Declare { wish, .. }] = &actions[..] else { panic!("{actions:?}") };
     let seen = observed(Some(GroupSeen { config: Some(wish.clone()), ..GroupSeen::default() }));
-    for (field, reason) in
-        [(None, "DeletionProtected"), (Some(true), "Configuring"), (Some(false), "Configuring")]
-    {
+    for field in [None, Some(true), Some(false)] {
         queue.spec.deletion_protection = field;
-        let plan = plan_group(object(&queue, "1"), &seen);
-        assert_eq!((plan.verdict.reason.as_str(), plan.actions.is_empty()), (reason, field.is_none()));
+        let actions = plan_group(object(&queue, "1"), &seen).actions;
+        let [GroupAction::Declare { wish, .. }] = &actions[..] else { panic!("{actions:?}") };
+        assert_eq!(wish.settings["queue.deletion.protection"], field.unwrap_or(true).to_string());
     }
 }
 

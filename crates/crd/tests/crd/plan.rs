@@ -13,11 +13,12 @@ use tidemill_crd::{
 use tidemill_metadata::State;
 use tidemill_types::meta::{
     Adoption as StateAdoption, ClaimRelease, Command, ControlAction, ControlCommand, ControlReply,
-    MemberSpec, Reply, Request, TopicDeletion, TopicWish,
+    MemberSpec, Reply, Request, TopicWish,
 };
 use tidemill_types::{
     Claim, ClusterId, Endpoint, Incarnation, MemberId, MemberRole, RequestId, Revision, SessionId,
     TopicConfig, TopicName,
+    gate::{Cause, Guard},
 };
 
 /// Keys of these tests: the state machine has typed fields, the interface has text.
@@ -129,11 +130,13 @@ impl World {
                     }]))
                 }
                 TopicAction::Delete { name, uid, purge_after_ms, .. } => {
-                    self.control(ControlAction::TombstoneTopics(vec![TopicDeletion {
-                        name: TopicName::new(&name).unwrap(),
-                        uid: Some(uid),
-                        purge_after_ms,
-                    }]))
+                    self.control(ControlAction::TombstoneTopics(vec![
+                        Guard::default().permit(Cause::Request).unwrap().tombstone_topic(
+                            TopicName::new(&name).unwrap(),
+                            Some(uid),
+                            purge_after_ms,
+                        ),
+                    ]))
                 }
                 TopicAction::Release { name, uid } => {
                     self.control(ControlAction::ReleaseClaims(vec![ClaimRelease {
@@ -322,20 +325,31 @@ fn deleting_the_object_of_a_protected_topic_keeps_the_topic_and_waits_for_nothin
 }
 
 #[test]
-fn adopting_a_protected_topic_needs_a_word_on_the_protection() {
+fn only_a_topics_own_false_lifts_its_protection() {
     let mut w = World::new();
     let mut t = topic("t", 1);
     w.carry_out(&plan_topic(object(&t, "1", "Topic a/t", false), &w.observe("t")));
     let mut seen = w.observe("t");
     let stored = seen.topic.as_mut().unwrap();
     stored.config.insert("deletion.protection".to_owned(), "true".to_owned());
-    stored.claim = None;
-    t.spec.adoption = Adoption::Take;
-    for (field, reason) in [(None, "DeletionProtected"), (Some(true), "Adopting"), (Some(false), "Adopting")]
-    {
+    // The brokers' default retention was lowered later.
+    for key in ["retention.ms", tidemill_types::protection::RETENTION_FLOOR_KEY] {
+        stored.config.insert(key.to_owned(), "999999999999".to_owned());
+    }
+    let defaults =
+        tidemill_crd::cluster::TopicDefaults { deletion_protection: Some(false), ..Default::default() };
+    for field in [None, Some(true), Some(false)] {
         t.spec.deletion_protection = field;
-        let plan = plan_topic(object(&t, "2", "Topic b/t", false), &seen);
-        assert_eq!((plan.verdict.reason.as_str(), plan.actions.is_empty()), (reason, field.is_none()));
+        let plan = plan_topic(
+            TopicObject { defaults: Some(&defaults), ..object(&t, "1", "Topic a/t", false) },
+            &seen,
+        );
+        match &plan.actions[..] {
+            [TopicAction::Apply { wish, .. }] => {
+                assert_eq!((field, wish.config["deletion.protection"].as_str()), (Some(false), "false"));
+            }
+            _ => assert!(plan.is_done() && field != Some(false), "{field:?}: {plan:?}"),
+        }
     }
 }
 

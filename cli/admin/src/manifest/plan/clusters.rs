@@ -117,8 +117,8 @@ fn update(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
             .detail([exception.to_owned()]);
     }
     if topics::default_retention_ms(Some(&new.object)) < topics::default_retention_ms(Some(&old.object)) {
-        let message = "a lower broker.retention-ms permanently deletes the older records of every topic without a \
-                       retention of its own, including topics that no manifest declares";
+        let message = "a lower broker.retention-ms permanently deletes the older records of every unprotected topic \
+                       without a retention of its own, including topics that no manifest declares";
         findings.add(&new.origin, Effect::RecordsDeleted, message.to_owned());
     }
     let deleting = topics::deleted_by_defaults(&old.object, &new.object);

@@ -31,6 +31,10 @@ fn is_protected(queue: &Item<ConsumerGroup>) -> bool {
     queue.object.spec.deletion_protection == Some(true)
 }
 
+fn keeps_protection(queue: &Item<ConsumerGroup>) -> bool {
+    queue.object.spec.deletion_protection != Some(false)
+}
+
 impl<'a> Protected<'a> {
     pub(super) fn new(
         topics: &'a Change<Topic>,
@@ -40,19 +44,20 @@ impl<'a> Protected<'a> {
         let queues = groups
             .old
             .iter()
-            .filter(|(id, old)| is_protected(old) && groups.new.get(*id).is_none_or(is_protected));
-        let protects_queues = |topic: &Topic, cluster: Option<&tidemill_crd::Cluster>| {
+            .filter(|(id, old)| is_protected(old) && groups.new.get(*id).is_none_or(keeps_protection));
+        let is_consumed = |topic: &Topic| {
             let spec = &topic.spec;
-            let is_consumed = spec.delete_on_ack == Some(true)
-                || spec.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true");
-            is_consumed && spec.is_protected(cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref()))
+            spec.delete_on_ack == Some(true) || spec.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true")
         };
         let kept = topics.old.iter().filter(|(id, old)| {
-            protects_queues(&old.object, clusters.before(&old.object))
+            let defaults =
+                clusters.before(&old.object).and_then(|cluster| cluster.spec.topic_defaults.as_ref());
+            is_consumed(&old.object)
+                && old.object.spec.is_protected(defaults)
                 && topics
                     .new
                     .get(*id)
-                    .is_none_or(|new| protects_queues(&new.object, clusters.after(&new.object)))
+                    .is_none_or(|new| is_consumed(&new.object) && !new.object.spec.lifts_protection())
         });
         Self { queues: queues.map(|(_, item)| item).collect(), topics: kept.map(|(_, item)| item).collect() }
     }
@@ -88,7 +93,7 @@ impl<'a> Protected<'a> {
 
     /// What protects the messages of a queue that changes from `old` to `new`.
     pub(super) fn of_queue(&self, old: &Item<ConsumerGroup>, new: &Item<ConsumerGroup>) -> Option<String> {
-        let own = (is_protected(old) && is_protected(new)).then_some(&new.origin);
+        let own = (is_protected(old) && keeps_protection(new)).then_some(&new.origin);
         let topic = || self.topics_of(&old.object).next().map(|topic| &topic.origin);
         own.or_else(topic).map(|origin| origin.id.to_string())
     }

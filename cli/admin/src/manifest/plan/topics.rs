@@ -11,7 +11,7 @@ use tidemill_crd::{
 use tidemill_topic_config::{Defaults, deletions, predict};
 use tidemill_types::{
     TopicConfig,
-    protection::DELETE_ON_ACK,
+    protection::{DELETE_ON_ACK, TOPIC_KEY},
     setting::{Deletion, sentence},
     units::{Unit, format_millis},
 };
@@ -78,11 +78,23 @@ fn claimed() -> v1::TopicState {
 
 /// The topic that exists once the object is applied. `None` if the object is invalid.
 pub(super) fn applied(topic: &Topic, cluster: Option<&Cluster>) -> Option<v1::TopicState> {
+    applied_with(topic, cluster, None)
+}
+
+/// [`applied`] for a topic that exists. A protected one has `former_default_ms`, the brokers' default retention before the change.
+/// It keeps that and its protection, unless the object lifts it.
+fn applied_with(
+    topic: &Topic,
+    cluster: Option<&Cluster>,
+    former_default_ms: Option<u128>,
+) -> Option<v1::TopicState> {
     let spec = planned_spec(&run(topic, cluster, ClusterGate::Open, None, false))?;
+    let floor_ms = former_default_ms.filter(|_| !topic.spec.lifts_protection());
     let mut config = HashMap::from([
         ("cleanup.policy".to_owned(), "delete".to_owned()),
-        ("retention.ms".to_owned(), default_retention_ms(cluster).to_string()),
+        ("retention.ms".to_owned(), default_retention_ms(cluster).max(floor_ms.unwrap_or(0)).to_string()),
     ]);
+    config.extend(floor_ms.map(|_| (TOPIC_KEY.to_owned(), true.to_string())));
     config.extend(spec.config);
     Some(v1::TopicState { name: spec.name, partitions: spec.partitions, config, ..claimed() })
 }
@@ -105,7 +117,11 @@ fn apply(
     let is_same = old.is_some_and(|old| {
         old.origin.id == new.origin.id && old.spec == new.spec && clusters.is_unchanged(&new.object)
     });
-    let after = if is_same { before.clone() } else { applied(&new.object, cluster) };
+    let is_protected =
+        before.as_ref().is_some_and(|before| before.config.get(TOPIC_KEY).is_some_and(|on| on == "true"));
+    let former_default_ms =
+        old.filter(|_| is_protected).map(|old| default_retention_ms(clusters.before(&old.object)));
+    let after = if is_same { before.clone() } else { applied_with(&new.object, cluster, former_default_ms) };
     let Some(after) = after else { return };
     let invalid = tidemill_topic_config::apply(TopicConfig::default(), &after.config).err();
     let refusal =
@@ -244,8 +260,8 @@ fn remove(
         findings.add(&old.origin, Effect::Retained, message);
         return;
     }
-    // The same change may lift the Cluster's default first, and the operator then applies that before the removal.
-    let cluster = clusters.after(&old.object).or_else(|| clusters.before(&old.object));
+    // The topic keeps the protection that it has from the Cluster's default, even if the same change removes that.
+    let cluster = clusters.before(&old.object).or_else(|| clusters.after(&old.object));
     let plan = run(&old.object, cluster, ClusterGate::Open, Some(&claimed()), true);
     let Some(TopicAction::Delete { purge_after_ms, if_empty, .. }) = plan.actions.first() else {
         findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, and no longer managed"));

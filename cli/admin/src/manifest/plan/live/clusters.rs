@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use tidemill_crd::{Cluster, GROUP, Topic, VERSION, cluster::WhenDeleted, validation};
 use tidemill_topic_config::{described, predict};
-use tidemill_types::{TopicConfig, setting::sentence, units::Unit};
+use tidemill_types::{TopicConfig, protection::TOPIC_KEY, setting::sentence, units::Unit};
 
 use super::{
     Comparison,
@@ -77,6 +77,10 @@ fn follow_defaults(
     let (mut measures, mut reasons) = (Vec::new(), BTreeSet::new());
     for live in comparison.state.existing().into_iter().filter(|live| !declared.contains(live.name.as_str()))
     {
+        // It keeps the brokers' default, and refuses a lower one from `topicDefaults`.
+        if topics::is_on(&live.config, TOPIC_KEY) {
+            continue;
+        }
         let mut after = described(&live.config);
         for [before, default] in std::iter::once(&of_others).chain(live.claim.as_ref().map(|_| &of_objects)) {
             let now = described(&live.config);

@@ -172,10 +172,16 @@ fn apply(
         let line = format!("The cluster already has it, so the operator {verb} it with its records.");
         seen.add(&new.origin, Effect::Created, Role::Detail).details.push(line);
     }
+    let is_protected = is_on(&live.config, TOPIC_KEY) && !new.object.spec.lifts_protection();
+    let mut default_ms = clusters::retention_after(comparison);
+    if is_protected {
+        let floor_ms =
+            comparison.state.retention_ms.map(|ms| described(&live.config).default_retention_ms(ms));
+        default_ms = default_ms.max(floor_ms.and_then(|ms| i64::try_from(ms).ok()));
+    }
     let mut after = predict(TopicConfig::default(), &settings);
-    after.retention_ms = after.retention_ms.or_else(|| clusters::retention_after(comparison));
+    after.retention_ms = after.retention_ms.or(default_ms);
     let deleting = deleted(live, &after);
-    let is_protected = is_on(&live.config, TOPIC_KEY) && is_on(&settings, TOPIC_KEY);
     if deleting.is_empty() {
         // Counting every topic that does not change would cost a request for each.
         if holder.is_none_or(|old| old.spec != new.spec) {
@@ -196,7 +202,8 @@ fn apply(
 
 /// The changes from a live topic's settings to `after` that delete records.
 pub(super) fn deleted(live: &v1::TopicState, after: &TopicConfig) -> Vec<Deletion> {
-    deletions(&described(&live.config), after, Defaults::UNKNOWN)
+    // With the effective retention, even if that is a floor, no default is needed.
+    deletions(&predict(described(&live.config), &live.config), after, Defaults::UNKNOWN)
 }
 
 fn is_held_by(live: &v1::TopicState, id: &ObjectId) -> bool {

@@ -21,7 +21,18 @@ fn a_protected_topic_refuses_a_shorter_retention_unless_the_change_lifts_that() 
     check(&[orders("90d", on)], &[orders("100d", on)], &[]);
     check(&[orders("90d", on)], &[orders("7d", off)], &[RecordsDeleted]);
     check(&[orders("90d", off)], &[orders("7d", on)], &[RecordsDeleted]);
+    check(&[orders("90d", on)], &[orders("7d", None)], &[Rejected]);
     check(&[orders("90d", on)], &[], &[Retained]);
+}
+
+#[test]
+fn a_lower_default_retention_reaches_only_unprotected_topics() {
+    let after = |is_protected: bool| {
+        let orders = || topic("data/orders", json!({"deletionProtection": is_protected}));
+        let lowered = cluster(json!({"config": {"broker.retention-ms": "1h"}}));
+        effects(&plan(&[cluster(json!({})), orders()], &[lowered, orders()]))
+    };
+    assert!(!after(true).contains(&Rejected) && after(true).len() < after(false).len());
 }
 
 #[test]
@@ -30,7 +41,8 @@ fn the_clusters_default_protects_a_topic() {
     let base = [protecting(), orders("90d", None)];
     check(&base, &[protecting(), orders("7d", None)], &[Rejected]);
     check(&base, &[protecting()], &[Retained]);
-    check(&base, &[cluster(json!({}))], &[TopicDeleted]);
+    check(&base, &[cluster(json!({}))], &[Retained]);
+    check(&base, &[cluster(json!({})), orders("7d", None)], &[Rejected]);
 }
 
 #[test]
@@ -38,6 +50,8 @@ fn a_protected_queue_protects_its_messages_and_its_topic() {
     let base = [orders("90d", None), queue("1d", true)];
     check(&base, &[orders("90d", None), queue("1h", true)], &[Rejected]);
     check(&base, &[orders("90d", None), queue("1h", false)], &[RecordsDeleted]);
+    let unstated = reader("jobs", json!({"topics": ["orders"], "delivery": {"ttl": "1h"}}));
+    check(&base, &[orders("90d", None), unstated], &[Rejected]);
     check(&base, &[orders("7d", None), queue("1d", true)], &[Rejected]);
     check(&base, &[], &[Retained, Retained]);
 }
