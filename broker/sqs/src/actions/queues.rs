@@ -74,14 +74,11 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let may_change = Declaration::queue(&call.ctx, &name).may_change();
     if let Some(held) = known.filter(|queue| may_change && queue.options.held && queue.fifo == fifo) {
         let queues = call.broker.queues();
-        let changed =
-            queues.admin().change_settings(&call.ctx, &name, &changes, Some(&spec.settings)).await?;
+        let changed = queues.admin().configure_unattended(&call.ctx, &name, &changes).await?;
         queues.catalog().log_warnings(&changed, Some(&held));
-        if changed.options.held {
-            // The creation below must only repair the queue's topic, and neither replace nor confirm the other settings.
-            spec.settings = changed.settings;
-            spec.existing = Some(Existing::Keep);
-        }
+        // The creation below must only repair the queue's topic, and not replace the other settings.
+        spec.settings = changed.settings;
+        spec.existing = Some(Existing::Keep);
     }
     match call.broker.queues().admin().create_queue(&call.ctx, spec).await {
         Ok(queue) => call.broker.queues().catalog().log_warnings(&queue, None),

@@ -48,11 +48,14 @@ fn old_limits_remove_nothing_and_a_queue_that_is_declared_again_is_the_queue_tha
     assert_eq!(take(&cluster, "jobs", 1)?, "a\n");
     // The declaration differs from the backup. Only a held queue accepts that.
     cluster.ok("queue create jobs --max-length 5")?;
+    assert!(held(&cluster)?.contains(&"jobs".to_owned()));
+    cluster.ok("admin hold release jobs --yes")?;
     assert_ne!(cluster.attempt("queue create jobs --max-length 1", "")?.code, Some(0));
     assert_eq!(config(&cluster, "jobs")?, fresh);
     assert_eq!(take(&cluster, "jobs", 2)?, "b\nc\n");
 
     cluster.ok(CREATE_LATER)?;
+    cluster.ok("admin hold release later dead --yes")?;
     for topic in ["later", "dead"] {
         assert_eq!(config(&cluster, topic)?, fresh, "{topic}");
     }
@@ -113,7 +116,7 @@ fn held(cluster: &Cluster) -> Result<Vec<String>> {
 }
 
 #[test]
-fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
+fn no_declaration_releases_a_hold() -> Result<()> {
     const BRIEF: &str = "brief&Attribute.1.Name=MessageRetentionPeriod&Attribute.1.Value=60";
     let sqs = free()?;
     let listener = format!("--sqs={sqs}");
@@ -149,7 +152,6 @@ fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
     create_if_missing(&cluster, "plain", v1::IfExists::Keep)?;
     cluster.ok("queue create capped")?;
     cluster.ok("queue create capped-later")?;
-    assert_eq!(held(&cluster)?, ["brief", "capped", "capped-later", "limited", "plain"]);
     assert_eq!(take(&cluster, "capped-later", 8)?, messages);
     let list = cluster.ok("admin hold list")?;
     assert!(list.lines().any(|row| row.starts_with("capped ") && row.contains("queue.max.length")), "{list}");
@@ -157,6 +159,9 @@ fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
     create_through_sqs(sqs, BRIEF)?;
     create_if_missing(&cluster, "plain", v1::IfExists::MatchNamed)?;
     cluster.ok("queue create limited --max-length 10 --overflow drop-head")?;
-    assert_eq!(held(&cluster)?, ["capped", "capped-later"]);
+    assert_eq!(held(&cluster)?, ["brief", "capped", "capped-later", "limited", "plain", "usual"]);
+
+    cluster.ok("queue alter limited --max-length 10 --overflow drop-head --yes")?;
+    assert!(!held(&cluster)?.contains(&"limited".to_owned()));
     Ok(())
 }

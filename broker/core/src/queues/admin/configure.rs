@@ -1,16 +1,15 @@
 //! Changes the settings of a stored queue.
 
-use std::collections::HashMap;
-
 use futures::future::BoxFuture;
 use tidemill_queue::{keys, visible_settings};
-use tidemill_types::{ErrorCode, Settings};
+use tidemill_types::{ErrorCode, Settings, protection::Protector};
 
 use super::QueueAdmin;
 use crate::{
     access::RequestContext,
     api::QueueInfo,
     error::RequestError,
+    metadata::gate::{self, OnHold},
     names::group_name,
     queues::{
         catalog::{
@@ -34,20 +33,28 @@ impl QueueAdmin {
         name: &'a str,
         changes: &'a [(String, Option<String>)],
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
-        self.change_settings(ctx, name, changes, None)
+        self.change_settings(ctx, name, changes, OnHold::ReleaseIfConfirmed)
     }
 
-    /// [`Self::configure_queue`], on behalf of a declaration if `declared` has the settings of the queue that it would create.
-    /// The hold of a restore then ends only if the queue removes no messages that such a new one would keep.
+    /// [`Self::configure_queue`] for a declaration, or for anything else that no person has asked for. It never ends a hold.
     ///
     /// # Errors
     /// As [`Self::configure_queue`].
-    pub fn change_settings<'a>(
+    pub fn configure_unattended<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
         changes: &'a [(String, Option<String>)],
-        declared: Option<&'a Settings>,
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        self.change_settings(ctx, name, changes, OnHold::Keep)
+    }
+
+    fn change_settings<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+        on_hold: OnHold,
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
             self.admit_queue_admin(ctx, name).await?;
@@ -62,6 +69,13 @@ impl QueueAdmin {
                 config.settings = visible_settings(&config.settings);
                 for (key, value) in changes {
                     config.settings.set(key, value.clone());
+                }
+                if old.options.deletion_protection && config.settings.get(keys::DELETION_PROTECTION).is_none()
+                {
+                    return Err(gate::reset_refused(
+                        &format!("change queue {name}"),
+                        &Protector::Queue(name),
+                    ));
                 }
                 let options = definition::validate(&name, &config)?;
                 authorize_config(ctx, &name, Some(&old.record.config), &config)?;
@@ -83,9 +97,8 @@ impl QueueAdmin {
                 }
             };
             self.metadata.refresh_metadata(ctx).await?;
-            if let Some(declared) = declared {
-                self.release_declared(ctx, &name, declared, &HashMap::new()).await?;
-            } else {
+            // Tags confirm no setting.
+            if on_hold == OnHold::ReleaseIfConfirmed && changes.iter().any(|(key, _)| !keys::is_opaque(key)) {
                 let named: Vec<&str> = changes.iter().map(|(key, _)| key.as_str()).collect();
                 self.catalog.release_if_confirmed(ctx, &name, &old.config.settings, &named).await?;
             }

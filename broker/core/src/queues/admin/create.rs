@@ -18,6 +18,7 @@ use crate::{
     access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, authorize_or_manage},
     api::{Existing, QueueInfo, QueueSpec},
     error::{RequestError, quoted},
+    metadata::gate::OnHold,
     names::group_name,
     queues::{
         catalog::{
@@ -40,8 +41,7 @@ pub(super) fn exists(name: &GroupName, what: &str) -> RequestError {
 impl QueueAdmin {
     /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
     /// queue reads that. Repeating the request completes one that failed halfway. A queue that a restore holds takes the settings of
-    /// the request. It is released unless a limit or policy that the request does not name would then remove messages. It needs
-    /// the grants of a [`Declaration`].
+    /// the request, and stays held. It needs the grants of a [`Declaration`].
     ///
     /// # Errors
     /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, an invalid name or setting, or a compacted topic.
@@ -193,17 +193,11 @@ impl QueueAdmin {
             }
             if old.is_none() {
                 // A queue that is created before its topic is reclaimed inherits the topic's hold.
-                let stays_held = has_own_topic && self.removes_more(&name, &spec.settings, &spec.settings);
-                if has_own_topic && !stays_held {
-                    self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
-                }
-                let (version, new) = (Some(Version(0)), Some(config.clone()));
-                let stored = if stays_held {
-                    self.configs.replace_config(ctx, name.clone(), version, new)
-                } else {
-                    self.configs.configure_group(ctx, name.clone(), version, new)
-                };
-                match stored.await {
+                match self
+                    .configs
+                    .replace_config(ctx, name.clone(), Some(Version(0)), Some(config.clone()))
+                    .await
+                {
                     Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
                     // Another request was faster.
                     Err(e) => match self.groups.group_config(ctx, &name).await? {
@@ -216,7 +210,7 @@ impl QueueAdmin {
                     },
                     Ok(_) => {}
                 }
-                if stays_held {
+                if has_own_topic {
                     self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
                 }
             }
@@ -242,13 +236,12 @@ impl QueueAdmin {
                 && !spec.topic_config.is_empty()
             {
                 let changes = with_protection(&topic.config, spec.topic_config.clone());
-                self.admin.alter_topic(ctx, &spec.name, None, &changes).await?;
+                self.admin.change_topic(ctx, &spec.name, None, &changes, OnHold::Keep).await?;
             }
             let is_partial = spec.existing.is_some();
             let settings =
                 declared_over(&old.settings, &spec.settings, &|key| is_partial || keys::is_opaque(key));
-            self.replace_held_settings(ctx, name, old, settings).await?;
-            self.release_declared(ctx, name, &spec.settings, &spec.topic_config).await
+            self.replace_held_settings(ctx, name, old, settings).await
         })
     }
 

@@ -283,7 +283,7 @@ impl QueueAdmin {
         Ok(queue.state(ctx, &self.catalog, &inspected, false))
     }
 
-    /// Gives a stored queue back what a restore has taken from it, and may end its hold. Returns the queue as it is then.
+    /// Gives a stored queue back what a restore has taken from it. Its hold stays. Returns the queue as it is then.
     fn redeclare_restored<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -316,7 +316,6 @@ impl QueueAdmin {
                     let settings = declared_over(&old.settings, &declared.settings, &is_kept);
                     self.replace_held_settings(ctx, name, old, settings).await?;
                 }
-                self.release_declared(ctx, name, &declared.settings, &HashMap::new()).await?;
             }
             self.catalog.definition(name)
         })

@@ -105,7 +105,7 @@ impl QueueAdmin {
             let task = RedriveTask::new(earlier.first(), label, rate, total, now_ms).started_by(ctx);
             let forgotten = earlier.iter().skip(MAX_REDRIVE_TASKS as usize - 1).map(|old| (old.key(), None));
             let changes: Vec<_> = forgotten.chain([task.change()]).collect();
-            self.configure_queue(ctx, &source.name, &changes).await?;
+            self.configure_unattended(ctx, &source.name, &changes).await?;
             // The task outlives the request's connection.
             let mut ctx = ctx.clone();
             ctx.holder = None;
@@ -140,7 +140,8 @@ impl QueueAdmin {
             let Some(task) = tasks.into_iter().find(|task| task.id == id && task.status.is_active()) else {
                 return Ok(None);
             };
-            self.configure_queue(ctx, &source.name, &[(CANCEL.to_owned(), Some(task.id.clone()))]).await?;
+            self.configure_unattended(ctx, &source.name, &[(CANCEL.to_owned(), Some(task.id.clone()))])
+                .await?;
             Ok(Some(task))
         })
     }
@@ -312,7 +313,7 @@ impl Job {
             return Ok(());
         }
         task.updated_ms = self.admin.node.now_ms();
-        self.admin.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
+        self.admin.configure_unattended(&self.fresh(), &self.source.name, &[task.change()]).await?;
         Ok(())
     }
 

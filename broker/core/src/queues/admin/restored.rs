@@ -1,9 +1,11 @@
 //! Declarations of a queue after a restore. They are newer than the backup, so they replace its settings.
+//!
+//! They never end its hold, because clients reconnect by themselves, before anybody can look at the settings.
 
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Options, deletions, keys, visible_settings};
+use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{GroupConfig, GroupName, Settings, TopicConfig, gate::Cause, protection::TOPIC_KEY};
 
 use super::QueueAdmin;
@@ -11,7 +13,7 @@ use crate::{
     access::{RequestContext, keep_protection},
     error::RequestError,
     metadata::gate,
-    queues::catalog::{own_topic::topic_config, policy::with_policies, restored::had_cleanup},
+    queues::catalog::{own_topic::topic_config, restored::had_cleanup},
 };
 
 /// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection. It also keeps the keys that
@@ -65,7 +67,7 @@ impl QueueAdmin {
             let config = self.admin.validate_topic_changes(topic.config.clone(), &changes)?;
             let guard = self.metadata.topic_guard(Some(ctx), &topic, &config);
             let permit = gate::permit("reclaim topic", &guard, Cause::Reinstatement)?;
-            self.catalog.confirm_topic(ctx, &topic, config, false, permit).await
+            self.catalog.redeclare_topic(ctx, &topic, config, permit).await
         })
     }
 
@@ -84,37 +86,6 @@ impl QueueAdmin {
             let config = GroupConfig { settings, ..old.clone() };
             self.configs.replace_config(ctx, name.clone(), None, Some(config)).await?;
             self.metadata.refresh_metadata(ctx).await
-        })
-    }
-
-    /// Whether the `actual` settings and the policies remove messages that the `declared` settings alone would keep.
-    pub(super) fn removes_more(&self, name: &GroupName, declared: &Settings, actual: &Settings) -> bool {
-        let actual = with_policies(&self.catalog.virtual_hosts(), name, actual);
-        !deletions(name.as_str(), &Options::stored(declared), &Options::stored(&actual)).is_empty()
-    }
-
-    /// Ends the hold of the queue `name`, unless it would then remove messages that a new queue with the `declared` settings and
-    /// these `overrides` of its topic would keep. Applications declare without anybody watching, so a declaration confirms no
-    /// limit or policy of the backup that it does not name.
-    pub(super) fn release_declared<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a GroupName,
-        declared: &'a Settings,
-        overrides: &'a HashMap<String, String>,
-    ) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            let queue = self.catalog.stored_definition(name)?;
-            if self.removes_more(name, declared, &queue.record.config.settings) {
-                return Ok(());
-            }
-            if let Some(topic) = self.catalog.held_own_topic(name) {
-                let (_, new) = self.admin.validate_topic(name.as_str(), 1, &topic_config(overrides))?;
-                if self.catalog.deletes_more(&new, &topic.config) {
-                    return Ok(());
-                }
-            }
-            self.catalog.release_hold(ctx, name).await.map(drop)
         })
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::envelope::cleanup_digest;
-use tidemill_topic_config::{Defaults, deleting_settings, deletions};
+use tidemill_topic_config::deleting_settings;
 use tidemill_types::{
     ErrorCode, GroupName, Settings, TopicConfig, TopicId, TopicRecord,
     gate::{Cause, Guard, Permit},
     meta::Command,
     protection::DELETE_ON_ACK,
-    rebuild::FORMER_CLEANUP,
+    rebuild::{FORMER_CLEANUP, RESTORE_SETTINGS},
     restore::RestoreCommand,
 };
 
@@ -22,15 +22,12 @@ use crate::{
 
 /// Whether the settings of `topic` are unknown, and its ledgers show that it deleted records exactly as `config` does.
 pub(in crate::queues) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) -> bool {
-    topic.config.is_unknown() && topic.config.settings.parse(FORMER_CLEANUP) == Some(cleanup_digest(config))
+    topic.config.is_unknown()
+        && topic.config.is_held()
+        && topic.config.settings.parse(FORMER_CLEANUP) == Some(cleanup_digest(config))
 }
 
 impl Catalog {
-    /// Whether `actual` deletes records that a new topic with the configuration `declared` would keep.
-    pub(in crate::queues) fn deletes_more(&self, declared: &TopicConfig, actual: &TopicConfig) -> bool {
-        !deletions(declared, actual, Defaults::new(self.node.config().retention_ms)).is_empty()
-    }
-
     /// Asks the gate whether a topic may free what its queues have settled. Their settings decide that too, so their holds count.
     pub(in crate::queues) fn permit_freeing(&self, id: TopicId) -> Option<Permit> {
         let topic = self.metadata.mirror().table().topic(id).cloned()?;
@@ -46,39 +43,29 @@ impl Catalog {
         table.topic(id).filter(|_| table.topic_control(id).is_none_or(|c| c.claim.is_none())).cloned()
     }
 
-    /// Gives `topic` the configuration that a declaration has confirmed, which ends its hold unless `keeps_hold` is set. The
-    /// caller has authorized that.
-    pub(in crate::queues) fn confirm_topic<'a>(
+    /// Gives the held `topic` the configuration of a declaration. Its settings are then known, but it stays held. The caller has
+    /// authorized that.
+    pub(in crate::queues) fn redeclare_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a TopicRecord,
         mut config: TopicConfig,
-        keeps_hold: bool,
-        _: Permit,
+        permit: Permit,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             config.settings.set(FORMER_CLEANUP, None);
-            config.settings.set_held_since_ms(if keeps_hold {
-                topic.config.settings.held_since_ms()
-            } else {
-                None
-            });
-            let command = Command::AlterTopic {
-                topic: topic.id,
-                version: Some(topic.version),
-                partitions: None,
-                config: Some(config),
-            };
+            config.settings.set(RESTORE_SETTINGS, None);
+            config.settings.set_held_since_ms(topic.config.settings.held_since_ms());
+            let command = permit.alter_topic(topic, None, Some(config));
             let result =
                 self.metadata.propose(ctx, &format!("configure topic {}", topic.name), command).await;
             self.metadata.refresh_metadata(ctx).await?;
-            let is_confirmed =
-                |now: Arc<TopicRecord>| !now.config.is_unknown() && (keeps_hold || !now.config.is_held());
+            let is_known = |now: Arc<TopicRecord>| !now.config.is_unknown();
             match result {
                 // The instances of an application declare at the same time.
                 Err(error)
                     if error.code() == ErrorCode::Conflict
-                        && self.unclaimed_topic(topic.name.as_str()).is_some_and(is_confirmed) =>
+                        && self.unclaimed_topic(topic.name.as_str()).is_some_and(is_known) =>
                 {
                     Ok(())
                 }
@@ -88,7 +75,7 @@ impl Catalog {
     }
 
     /// The topic that was created for the queue `name`, if it is held and no manifest manages it.
-    pub(in crate::queues) fn held_own_topic(&self, name: &GroupName) -> Option<Arc<TopicRecord>> {
+    fn held_own_topic(&self, name: &GroupName) -> Option<Arc<TopicRecord>> {
         let is_own = self.stored_definition(name).is_ok_and(|queue| queue.options.topics.is_empty());
         self.unclaimed_topic(name.as_str())
             .filter(|topic| is_own && topic.config.is_held() && self.deletes_on_ack(topic.id))
@@ -145,7 +132,7 @@ impl Catalog {
     }
 
     /// Ends the hold of `topic`, and with `with_group` that of the group `name`. The caller has authorized that.
-    pub(in crate::queues) fn release<'a>(
+    fn release<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

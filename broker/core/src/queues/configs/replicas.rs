@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, GroupName};
 
 use super::GroupConfigs;
-use crate::{access::RequestContext, error::RequestError};
+use crate::{access::RequestContext, error::RequestError, metadata::gate::OnHold};
 
 impl GroupConfigs {
     /// Gives the stored queue `name` the replicas that it is to have, if it exists. Only a queue's own topic changes, because
@@ -21,7 +21,7 @@ impl GroupConfigs {
             if changes.is_empty() || self.admin.queue_owning(name.as_str()).is_none() {
                 return Ok(());
             }
-            match self.admin.alter_topic(ctx, name.as_str(), None, &changes).await {
+            match self.admin.change_topic(ctx, name.as_str(), None, &changes, OnHold::Keep).await {
                 // It was deleted or claimed in the meantime.
                 Err(error) if matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
                     Ok(())

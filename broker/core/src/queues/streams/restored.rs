@@ -22,9 +22,9 @@ fn declared(settings: &Settings) -> Settings {
 }
 
 impl Streams {
-    /// Releases the held stream `name`, or makes its topic a stream again if a rebuild has lost that. `changes` are the topic keys
-    /// of a new stream with these `settings`. It does nothing for any other topic, or for a caller who does not manage the stream.
-    /// The hold remains if a limit or policy that the declaration does not name would delete records.
+    /// Gives the held stream `name` other settings, or makes its topic a stream again if a rebuild has lost that. `changes` are the
+    /// topic keys of a new stream with these `settings`. It does nothing for any other topic, or for a caller who does not manage
+    /// the stream. The hold stays.
     pub(super) fn redeclare_restored<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -34,7 +34,7 @@ impl Streams {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let topic = self.catalog.unclaimed_topic(name.as_str());
-            let Some(topic) = topic.filter(|t| t.config.is_held() || t.config.is_unknown()) else {
+            let Some(topic) = topic.filter(|t| t.config.is_held()) else {
                 return Ok(());
             };
             if !Declaration::queue(ctx, name.as_str()).may_change()
@@ -53,13 +53,7 @@ impl Streams {
                     return Ok(());
                 }
             } else if declared(&info(&topic, &hosts).settings) == declared(settings) {
-                // If the retention has changed since the backup, it stays unknown, because the declaration did not change it.
-                if !topic.config.is_held()
-                    || self.catalog.deletes_more(&new, &with_policy(topic.config.clone(), &policy))
-                {
-                    return Ok(());
-                }
-                return self.catalog.release(ctx, name, Some(topic.id), false).await;
+                return Ok(());
             }
             self.admin.admit_config(ctx, name.as_str(), changes)?;
             let mut config = topic.config.clone();
@@ -67,8 +61,7 @@ impl Streams {
                 topic.config.settings.iter().filter(|(key, _)| !key.starts_with(STREAM_SETTING)).collect();
             let config = with_policy(self.admin.validate_topic_changes(config, changes)?, &policy);
             let permit = self.admin.permit_change(ctx, &topic, &config).await?;
-            let keeps_hold = self.catalog.deletes_more(&new, &config);
-            self.catalog.confirm_topic(ctx, &topic, config, keeps_hold, permit).await
+            self.catalog.redeclare_topic(ctx, &topic, config, permit).await
         })
     }
 }
