@@ -61,7 +61,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     reply["ownDeadLetters"] =
         json!(call.broker.queues().admin().count_own_letters(&call.ctx, &queue.name).await?);
     reply["giveUpAfterMs"] = json!(queue.options.give_up_after_ms);
-    reply["dropsGivenUp"] = json!(queue.options.drops_given_up);
+    reply["dropsGivenUp"] = json!(queue.options.drops_unrouted());
     reply["overflowed"] = json!(accounts.overflowed);
     reply["maxLength"] = json!(queue.options.max_length);
     reply["maxLengthBytes"] = json!(queue.options.max_length_bytes);

@@ -52,7 +52,7 @@ pub(crate) fn queue(q: QueueInfo, accounts: Option<QueueAccounts>) -> v1::Queue 
         own_dead_letters: 0,
         refuses_by_default: q.options.refuses_by_default,
         give_up_after_ms: q.options.give_up_after_ms.unwrap_or(0),
-        drops_given_up: q.options.drops_given_up,
+        drops_given_up: q.options.drops_unrouted(),
     }
 }
 

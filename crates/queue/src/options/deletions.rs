@@ -76,7 +76,7 @@ pub(super) fn topics(old: &Options, new: &Options) -> Option<String> {
 }
 
 pub(super) fn max_deliveries(old: &Options, new: &Options) -> Option<String> {
-    let limit = new.max_deliveries.filter(|_| !new.keeps_given_up())?;
+    let limit = new.max_deliveries.filter(|_| new.drops_given_up && !new.has_dead_letters())?;
     is_lower(Some(limit), old.max_deliveries)
         .then(|| format!("drops a message after delivery number {limit}"))
 }

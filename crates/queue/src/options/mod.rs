@@ -10,6 +10,7 @@ use tidemill_types::{
     gate::{Cause, Guard, Permit},
     give_up::GiveUp,
     hold::RESTORE_HOLD,
+    protection::Protector,
 };
 
 pub use self::{
@@ -61,12 +62,14 @@ pub struct Options {
     pub max_deliveries: Option<u32>,
     /// How long after its first failure a message is given up. `None` if the time does not matter.
     pub give_up_after_ms: Option<u64>,
-    /// Whether a message that is given up and reaches no destination is dropped instead of being kept.
+    /// Whether the settings drop a message that is given up and reaches no destination. See [`Self::drops_unrouted`] for the effect.
     pub drops_given_up: bool,
     /// The delay after the first release.
     pub backoff_ms: u64,
     /// The longest delay after a release.
     pub max_backoff_ms: u64,
+    /// The longest delay that a worker may suggest for a release. `None` if the queue has a backoff of its own, even one of 0.
+    pub max_fallback_ms: Option<u64>,
     /// Where messages go that are given up.
     pub dead_letter_topic: Option<TopicName>,
     /// The exchange that routes them instead. Empty is the default exchange.
@@ -115,6 +118,8 @@ pub struct Options {
     pub allow_compacted: bool,
     /// Whether it is protected from deletion.
     pub deletion_protection: bool,
+    /// Whether the protection of one of its topics covers its messages. The settings do not say that, so the broker sets it.
+    pub has_protected_topic: bool,
     /// Distinguishes the queue from earlier ones with its name. 0 if it was created before feature level 11.
     pub id: u64,
     /// Part of every deduplication key, unless it is 0.
@@ -135,6 +140,7 @@ impl Default for Options {
             drops_given_up: false,
             backoff_ms: 0,
             max_backoff_ms: 0,
+            max_fallback_ms: Some(MAX_DELAY_MS),
             dead_letter_topic: None,
             dead_letter_exchange: None,
             dead_letter_key: None,
@@ -159,6 +165,7 @@ impl Default for Options {
             filter: Filter::default(),
             allow_compacted: false,
             deletion_protection: false,
+            has_protected_topic: false,
             id: 0,
             dedup_salt: 0,
             earlier: EarlierLimits::default(),
@@ -180,17 +187,28 @@ impl Options {
         self.dead_letter_topic.is_some() || self.dead_letter_exchange.is_some()
     }
 
+    /// Whether a message that is given up and reaches no destination is dropped. A protected queue always keeps it.
+    #[must_use]
+    pub fn drops_unrouted(&self) -> bool {
+        self.drops_given_up && self.permit(Cause::UnroutedDeadLetter).is_some()
+    }
+
     /// Whether a message that is rejected or has failed too often moves somewhere, if only to the queue's own dead letters.
     #[must_use]
     pub fn keeps_given_up(&self) -> bool {
-        self.has_dead_letters() || !self.drops_given_up
+        self.has_dead_letters() || !self.drops_unrouted()
     }
 
     /// Whether a dead letter that reaches no destination goes to the queue's own. One whose limit has been removed returns instead.
+    /// A protected queue also keeps the expired and overflowing messages that its exchange does not route.
     #[must_use]
     pub fn keeps_own(&self, reason: Reason) -> bool {
         let has_limit = self.max_deliveries.is_some() || self.give_up_after_ms.is_some();
-        !self.drops_given_up && (reason == Reason::Rejected || (reason == Reason::MaxDeliveries && has_limit))
+        let is_given_up = reason == Reason::Rejected || (reason == Reason::MaxDeliveries && has_limit);
+        match self.permit(Cause::UnroutedDeadLetter) {
+            Some(_) => is_given_up && !self.drops_given_up,
+            None => is_given_up || self.dead_letter_exchange.is_some(),
+        }
     }
 
     pub(crate) fn time_rule(&self) -> Option<GiveUp> {
@@ -205,7 +223,10 @@ impl Options {
     /// Asks the gate whether these settings may remove messages for `cause`.
     #[must_use]
     pub fn permit(&self, cause: Cause) -> Option<Permit> {
-        Guard::of_settings(self.held).permit(cause).ok()
+        let is_protected = self.deletion_protection || self.has_protected_topic;
+        Guard { protector: is_protected.then_some(Protector::UnnamedQueue), is_held: self.held }
+            .permit(cause)
+            .ok()
     }
 
     /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
@@ -215,12 +236,12 @@ impl Options {
 
     /// How long the queue may be unused now before it is deleted.
     pub(crate) fn enforced_expiry_ms(&self) -> Option<u64> {
-        self.permit(Cause::Expiry)?.cover(self.expires_ms)
+        self.permit(Cause::Expiry).and(self.expires_ms)
     }
 
     /// Whether the queue is deleted now if its last consumer leaves.
     pub(crate) fn enforces_auto_delete(&self) -> bool {
-        self.permit(Cause::Expiry).is_some_and(|permit| permit.cover(self.auto_delete))
+        self.auto_delete && self.permit(Cause::Expiry).is_some()
     }
 
     /// Whether delivery number `delivery` of a message follows a failed one, and is the last that the limit allows.
@@ -276,6 +297,31 @@ mod tests {
         assert!(drops(&[declared]) && drops(&[subscribed]) && drops(&[(keys::GIVEN_UP, "drop")]));
         assert!(!drops(&[(keys::MAX_DELIVERIES, "1")]) && !drops(&[declared, (keys::GIVEN_UP, "keep")]));
         assert!(drops(&[(keys::DECLARED_DURABLE, "false"), (keys::SESSION, "7"), (keys::GIVEN_UP, "keep")]));
+    }
+
+    #[test]
+    fn a_protected_queue_keeps_what_no_route_takes() {
+        let (protected, exchange) = ((keys::DELETION_PROTECTION, "true"), (keys::DEAD_LETTER_EXCHANGE, "x"));
+        for dropping in
+            [(keys::DECLARED_DURABLE, "true"), (keys::SUBSCRIBED, "true"), (keys::GIVEN_UP, "drop")]
+        {
+            let with =
+                |more: &[(&str, &str)]| Options::stored(&more.iter().copied().chain([dropping]).collect());
+            assert!(!with(&[]).keeps_given_up() && !with(&[exchange]).keeps_own(Reason::Rejected));
+            for options in [with(&[protected]), Options { has_protected_topic: true, ..with(&[]) }] {
+                assert!(options.keeps_given_up() && options.keeps_own(Reason::Rejected), "{dropping:?}");
+                assert!(!options.keeps_own(Reason::Expired) && options.permit(Cause::Expiry).is_some());
+            }
+            assert!(with(&[protected, exchange]).keeps_own(Reason::Expired));
+            assert!(!with(&[protected, (keys::SESSION, "7")]).keeps_given_up());
+        }
+    }
+
+    #[test]
+    fn only_a_queue_without_a_backoff_takes_the_delay_that_a_worker_suggests() {
+        let limit = |pair| parse(&[pair]).unwrap().max_fallback_ms;
+        assert_eq!(limit((keys::MAX_BACKOFF, "500")), Some(500));
+        assert_eq!([(keys::BACKOFF, "0"), (keys::DEAD_LETTER_TOPIC, "dead")].map(limit), [None, None]);
     }
 
     #[test]

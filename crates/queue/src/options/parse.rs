@@ -11,7 +11,7 @@ use tidemill_types::{
     setting::Values,
 };
 
-use super::{Options, Row, keys};
+use super::{MAX_DELAY_MS, Options, Row, keys};
 use crate::{Overflow, earlier::EarlierLimits, policy::stored_overrides};
 
 /// The first and the longest backoff of a queue that gives up by time, unless configured.
@@ -99,6 +99,7 @@ impl Options {
         // AMQP and share groups have defaults of their own. SQS names a count with every dead-letter queue, and rejects nothing.
         let is_foreign = has(keys::DECLARED_DURABLE) || has(keys::SUBSCRIBED);
         self.drops_given_up |= has(keys::SESSION) || (is_foreign && !has(keys::GIVEN_UP));
+        self.deletion_protection &= !has(keys::SESSION);
         let is_named = self.dead_letter_topic.is_some()
             || (self.has_dead_letters() && (!is_foreign || has(keys::GIVE_UP_AFTER)));
         let after_ms = self.give_up_after_ms.unwrap_or(DEFAULT_AFTER_MS);
@@ -109,6 +110,8 @@ impl Options {
                 self.max_backoff_ms = DEFAULT_BACKOFF_MS.1;
             }
         }
+        let max_ms = if has(keys::MAX_BACKOFF) { self.max_backoff_ms } else { MAX_DELAY_MS };
+        self.max_fallback_ms = (!has(keys::BACKOFF) && self.give_up_after_ms.is_none()).then_some(max_ms);
         let is_chosen =
             has(keys::OVERFLOW) || stored_overrides(settings).any(|(key, _)| key == keys::OVERFLOW);
         self.refuses_by_default = has(keys::REFUSES_OVERFLOW);

@@ -213,7 +213,7 @@ pub static TABLE: &[Row] = &[
             keys::GIVEN_UP,
             OneOf(&["keep", "drop"]),
             "keep, but drop if AMQP or a share group created the queue",
-            "Whether the queue will `keep` or `drop` a message that is given up and reaches no dead-letter topic or exchange.",
+            "Whether the queue will `keep` or `drop` a message that is given up and reaches no dead-letter topic or exchange. A protected queue always keeps it.",
         )
         .flag(Flag::new("given-up").value_name("ACTION"))
         .field("delivery.givenUp")

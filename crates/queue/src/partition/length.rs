@@ -108,7 +108,7 @@ impl Options {
     /// [`Self::on_overflow`], or `None` while a restore holds the queue.
     #[must_use]
     pub fn enforced_overflow(&self) -> Option<Overflow> {
-        self.permit(gate::Cause::LengthLimit)?.cover(self.on_overflow())
+        self.permit(gate::Cause::LengthLimit).and(self.on_overflow())
     }
 
     /// Whether a message that a limit removes becomes a dead letter instead of being dropped.

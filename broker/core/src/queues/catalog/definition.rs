@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use tidemill_meta_client::MetaTable;
 use tidemill_queue::{GeneratedName, OptionError, Options, keys, visible_settings};
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, Settings, TopicId,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, Settings, TopicId, TopicName,
 };
 
 use super::{Catalog, storage::Storage};
@@ -31,13 +32,19 @@ pub(in crate::queues) fn is_queue(record: &GroupRecord) -> bool {
     record.config.mode != GroupMode::Stream
 }
 
+/// Whether the protection of one of the queue's topics covers its messages.
+pub(in crate::queues) fn has_protected_topic(table: &MetaTable, queue: &GroupRecord) -> bool {
+    let mut names = queue.managed_topics().filter_map(|name| TopicName::new(name).ok());
+    names.any(|name| table.topic_by_name(&name).is_some_and(|topic| topic.config.protects_queues()))
+}
+
 /// The names of the topics that a queue reads.
 pub(in crate::queues) fn topic_names<'a>(
     queue: &'a GroupName,
     options: &'a Options,
 ) -> impl Iterator<Item = &'a str> {
     let own = options.topics.is_empty().then(|| queue.as_str());
-    options.topics.iter().map(tidemill_types::TopicName::as_str).chain(own)
+    options.topics.iter().map(TopicName::as_str).chain(own)
 }
 
 /// The queue that the default exchange gives a dead letter with this routing key.
@@ -93,7 +100,8 @@ pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Res
 
 impl Definition {
     pub(in crate::queues) fn of(catalog: &Catalog, record: Arc<GroupRecord>) -> Self {
-        let options = Arc::new(Options::stored(&record.config.settings));
+        let has_protected_topic = has_protected_topic(&catalog.metadata.mirror().table(), &record);
+        let options = Arc::new(Options { has_protected_topic, ..Options::stored(&record.config.settings) });
         let topics = topic_names(&record.name, &options)
             .filter_map(|name| catalog.metadata.topic(name).ok())
             .collect();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, keys, stable_hash};
+use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, text::label};
 use tokio::time::Instant;
 
@@ -216,15 +216,9 @@ impl Consumers {
             RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
             let queue = self.catalog.find_queue(ctx, &request.queue).await?;
             authorize_reader(ctx, &queue)?;
-            // A backoff of 0 that the queue sets itself asks for retries at once. A queue that gives up by time has a backoff of its
-            // own, and would take the fallback for a requested delay.
+            let fallback_ms = bounded_ms("fallback_delay_ms", request.fallback_delay, MAX_DELAY_MS)?;
             let fallback_ms =
-                bounded_ms("fallback_delay_ms", request.fallback_delay, MAX_DELAY_MS)?.filter(|_| {
-                    queue.record.config.settings.get(keys::BACKOFF).is_none()
-                        && queue.options.give_up_after_ms.is_none()
-                });
-            let limit_ms = queue.record.config.settings.parse(keys::MAX_BACKOFF).unwrap_or(u64::MAX);
-            let fallback_ms = fallback_ms.map(|ms| ms.min(limit_ms));
+                fallback_ms.zip(queue.options.max_fallback_ms).map(|(ms, max_ms)| ms.min(max_ms));
             let receipts = Receipts::of(self.node.cluster_id(), queue.name());
             let (mut items, mut results) = (Vec::new(), Vec::new());
             for (i, (text, settlement)) in request.items.into_iter().enumerate() {

@@ -97,9 +97,7 @@ impl PartitionMover<'_> {
             // The other copies may have taken longer than a step.
             let (ctx, metrics) = (&step_context(), &self.mover.node.metrics().exchanges);
             let mut kept = Vec::new();
-            if !without_move.is_empty()
-                && let Some(permit) = self.queue.options.permit(Cause::UnroutedDeadLetter)
-            {
+            if !without_move.is_empty() {
                 let options = self.queue.options.clone();
                 let ended = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
                     let (delivered, unrouted): (Vec<u64>, Vec<u64>) =
@@ -108,7 +106,9 @@ impl PartitionMover<'_> {
                         |offset: &u64| partition.reason(*offset).is_some_and(|why| options.keeps_own(why));
                     let (kept, dropped): (Vec<u64>, Vec<u64>) = unrouted.into_iter().partition(is_kept);
                     partition.end_without_move(delivered, now);
-                    partition.drop_pending(&dropped, now, permit);
+                    if let Some(permit) = options.permit(Cause::UnroutedDeadLetter) {
+                        partition.drop_pending(&dropped, now, permit);
+                    }
                     (kept, dropped.len() as u64)
                 });
                 let (unrouted, dropped) = ended.await?.unwrap_or_default();

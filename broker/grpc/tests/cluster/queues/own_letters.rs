@@ -1,5 +1,7 @@
 //! The dead letters that a queue keeps itself.
 
+use std::collections::HashMap;
+
 use tidemill_broker_core::api::BrowseQueueRequest;
 use tidemill_types::user::Permission;
 
@@ -60,14 +62,34 @@ async fn they_are_hidden_and_are_protected_and_deleted_with_their_queue() {
     let (reaching, name) = queues.admin().reach_own_letters(&ctx(), "q", Permission::Manage).await.unwrap();
     assert!(queues.admin().purge_queue(&reaching, &name).await.unwrap_err().is_protected());
 
-    queues
-        .admin()
-        .configure_queue(&ctx(), "q", &[(keys::DELETION_PROTECTION.to_owned(), None)])
-        .await
-        .unwrap();
+    let protection = |value: Option<&str>| [(keys::DELETION_PROTECTION.to_owned(), value.map(str::to_owned))];
+    assert!(queues.admin().configure_queue(&ctx(), "q", &protection(None)).await.unwrap_err().is_protected());
+    queues.admin().configure_queue(&ctx(), "q", &protection(Some("false"))).await.unwrap();
     queues.admin().delete_queue(&ctx(), "q").await.unwrap();
     assert_eq!(p.a.core.metadata().find_topic_id(&reaching, HIDDEN), None);
     p.a.create("q", &[]).await;
     await_letters(&p.a, 0).await;
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protection_of_the_queue_or_its_topic_keeps_what_the_settings_would_drop() {
+    let p = Pair::start().await;
+    let admin = p.a.core.queues().admin();
+    p.a.create("q", &[LONG, (keys::GIVEN_UP, "drop"), (keys::DELETION_PROTECTION, "true")]).await;
+    p.a.send("q", &["rejected", "covered by the topic"]).await;
+    p.a.settle("q", &p.a.next("q").await, REJECT).await.unwrap();
+    await_letters(&p.a, 1).await;
+
+    let protection = |value: &str| HashMap::from([("deletion.protection".to_owned(), value.to_owned())]);
+    p.a.core.admin().alter_topic(&ctx(), "q", None, &protection("true")).await.unwrap();
+    assert!(
+        p.a.core.admin().alter_topic(&ctx(), "q", None, &protection("")).await.unwrap_err().is_protected()
+    );
+    let lifted = [(keys::DELETION_PROTECTION.to_owned(), Some("false".to_owned()))];
+    admin.configure_queue(&ctx(), "q", &lifted).await.unwrap();
+    p.a.settle("q", &p.a.next("q").await, REJECT).await.unwrap();
+    await_letters(&p.a, 2).await;
+    assert_eq!(p.a.stats("q").await.dropped, 0);
     p.stop().await;
 }

@@ -11,7 +11,7 @@ use tidemill_types::{GroupName, PartitionId, Revision};
 
 use super::{Changes, QueueMachine};
 use crate::queues::{
-    catalog::definition::{is_queue, topic_names},
+    catalog::definition::{has_protected_topic, is_queue, topic_names},
     machines::inherit::{Inherited, inherit},
 };
 
@@ -115,6 +115,9 @@ impl QueueMachine {
                         .insert(name.clone(), (record.clone(), Options::stored(&record.config.settings)));
                 }
                 None => drop(self.options.remove(name)),
+            }
+            if let Some((record, options)) = self.options.get_mut(name) {
+                options.has_protected_topic = has_protected_topic(&table, record);
             }
             let departure = |id: PartitionId, queue_id: u64| {
                 let Some((_, options)) = self.options.get(name).filter(|(_, options)| options.id == queue_id)
