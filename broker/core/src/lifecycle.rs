@@ -202,6 +202,10 @@ impl Lifecycle {
             "single replicas",
             crate::metadata::single_replicas::run(broker.metadata().clone()),
         );
+        self.tasks.spawn_until_stop(
+            "retention floors",
+            crate::metadata::retention_floors::run(broker.metadata().clone()),
+        );
         self.tasks.spawn_until_stop("cleanup", crate::cleanup::run(broker.clone()));
         self.tasks.spawn_until_stop("availability", availability::run(broker.availability().clone()));
         let (health, key) = (self.tasks.health().clone(), self.key("network"));

@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use tidemill_runtime::defaults;
-use tidemill_types::{CleanupPolicy, Replication, TopicConfig, mirror::MIRROR_KEYS};
+use tidemill_types::{
+    CleanupPolicy, Replication, TopicConfig, mirror::MIRROR_KEYS, protection::RETENTION_FLOOR_KEY,
+};
 
 use crate::{config::BrokerConfig, error::RequestError, limits, topic_settings};
 
@@ -11,7 +13,7 @@ use crate::{config::BrokerConfig, error::RequestError, limits, topic_settings};
 pub(crate) const WANTED_REPLICATION: &str = "annotation.wanted-replication";
 
 /// [`tidemill_topic_config::apply`], with the replication clamped to what the cluster can hold. A topic that was clamped to a single
-/// replica gets what it asked for as soon as that fits.
+/// replica gets what it asked for as soon as that fits. A protected topic remembers its default retention.
 pub(crate) fn apply(
     mut config: TopicConfig,
     changes: &HashMap<String, String>,
@@ -21,7 +23,9 @@ pub(crate) fn apply(
     if config.replication.copies == 1 {
         config.replication = wanted_replication(&config).unwrap_or(config.replication);
     }
+    let default_ms = config.default_retention_ms(broker.retention_ms);
     let mut config = tidemill_topic_config::apply(config, changes)?;
+    config.set_retention_floor(default_ms);
     let Replication { copies, ack_quorum } = config.replication;
     config.replication = broker.clamp(config.replication);
     let is_lowered = config.replication.copies == 1 && copies > 1;
@@ -48,14 +52,20 @@ pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig)
 pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
     let own = config.retention_ms.and_then(|ms| u64::try_from(ms).ok());
     (config.cleanup.policy.deletes() && config.retention_ms != Some(i64::MAX))
-        .then_some(own.unwrap_or(broker.retention_ms))
+        .then_some(own.unwrap_or(config.default_retention_ms(broker.retention_ms)))
 }
 
 /// All keys with their effective values. No limit is told as an empty value.
 pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
     let or = |v: Option<u64>, default: u64| v.unwrap_or(default).to_string();
     let positive = |v: Option<i64>| v.and_then(|v| u64::try_from(v).ok());
-    let settings = config.settings.iter().filter(|(key, _)| !topic_settings::is_annotation(key));
+    let default_ms = config.default_retention_ms(broker.retention_ms);
+    // Clients need a floor that is in effect to predict what a change deletes.
+    let is_shown = |key: &str| {
+        !topic_settings::is_annotation(key)
+            || (key == RETENTION_FLOOR_KEY && default_ms > broker.retention_ms)
+    };
+    let settings = config.settings.iter().filter(|(key, _)| is_shown(key));
     [
         ("copies", config.replication.copies.to_string()),
         ("ackQuorum", config.replication.ack_quorum.to_string()),
@@ -63,7 +73,7 @@ pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<
             "retention.ms",
             match config.retention_ms {
                 Some(i64::MAX) => "-1".to_owned(),
-                bound => or(positive(bound), broker.retention_ms),
+                bound => or(positive(bound), default_ms),
             },
         ),
         ("retention.bytes", config.retention_bytes.map(|v| v.to_string()).unwrap_or_default()),
@@ -201,6 +211,25 @@ mod tests {
         assert_eq!(with_annotations_of(TopicConfig::default(), &annotated), annotated);
         let too_large = with(&[("annotation.a", "x".repeat(64 << 10).as_str())]).unwrap_err();
         assert_eq!(too_large.violation().unwrap().0, "config");
+    }
+
+    #[test]
+    fn a_protected_topic_keeps_its_default_retention_until_it_is_lifted() {
+        let (protected, default_ms) =
+            (with(&[("deletion.protection", "true")]).unwrap(), BrokerConfig::default().retention_ms);
+        let lowered = BrokerConfig { retention_ms: 1_000, ..BrokerConfig::default() };
+        for (key, value, expected) in [
+            ("roll.ms", "60000", default_ms),
+            (RETENTION_FLOOR_KEY, "", default_ms),
+            (RETENTION_FLOOR_KEY, "5", default_ms),
+            ("retention.ms", "5000", 5_000),
+            ("deletion.protection", "false", 1_000),
+        ] {
+            let config =
+                apply(protected.clone(), &[(key.to_owned(), value.to_owned())].into(), &lowered).unwrap();
+            assert_eq!(retention_ms(&config, &lowered), Some(expected), "{key}={value}");
+            assert_eq!(effective(&config, &lowered)["retention.ms"], expected.to_string());
+        }
     }
 
     #[test]

@@ -290,7 +290,7 @@ fn without_annotations(stored: &TopicConfig, effective: &HashMap<String, String>
         .map(|(key, value)| (key.to_owned(), Entry { read_only: false, ..Entry::fixed(value) }))
         .collect();
     // Pins are shown as replica lists.
-    for (key, value) in effective.iter().filter(|(key, _)| *key != OWNER_PARTITIONS) {
+    for (key, value) in effective.iter().filter(|(key, _)| *key != OWNER_PARTITIONS && !is_annotation(key)) {
         let name = mapping(key).map_or(key.as_str(), |(kafka, _)| kafka);
         let own = stored_value(stored, key);
         let is_set = own.is_some();

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use tidemill_types::{ErrorCode, FieldError, TopicConfig, mirror::MIRROR_KEYS, text::quoted};
+use tidemill_types::{
+    ErrorCode, FieldError, TopicConfig, mirror::MIRROR_KEYS, protection::RETENTION_FLOOR_KEY, text::quoted,
+};
 
 use crate::{Row, TABLE, settings as topic_settings};
 
@@ -49,7 +51,16 @@ pub fn predict<'a>(
 /// The configuration of a topic that a broker describes with these effective values. If the description withholds the retention,
 /// it is unlimited.
 pub fn described<'a>(values: impl IntoIterator<Item = (&'a String, &'a String)>) -> TopicConfig {
-    predict(TopicConfig { retention_ms: Some(i64::MAX), ..TopicConfig::default() }, values)
+    let values: Vec<_> = values.into_iter().collect();
+    let floor =
+        values.iter().find(|(key, _)| *key == RETENTION_FLOOR_KEY).and_then(|(_, ms)| ms.parse().ok());
+    let mut config = predict(TopicConfig { retention_ms: Some(i64::MAX), ..TopicConfig::default() }, values);
+    // A description has a floor only if that is the retention.
+    if let Some(floor_ms) = floor {
+        config.retention_ms = None;
+        config.set_retention_floor(floor_ms);
+    }
+    config
 }
 
 /// Handles a key that is not a setting.

@@ -76,7 +76,11 @@ impl Effective {
 /// The changes from `old` to `new` that delete records sooner.
 #[must_use]
 pub fn deletions(old: &TopicConfig, new: &TopicConfig, defaults: Defaults) -> Vec<Deletion> {
-    let [old, new] = [old, new].map(|config| Effective { config: config.clone(), defaults });
+    // The floor of `old` lasts for as long as the topic stays protected.
+    let with_floor = Defaults { retention_ms: defaults.retention_ms.map(|ms| old.default_retention_ms(ms)) };
+    let new =
+        Effective { config: new.clone(), defaults: if new.is_protected() { with_floor } else { defaults } };
+    let old = Effective { config: old.clone(), defaults: with_floor };
     TABLE.iter().filter_map(|row| row.deletes.between(row.setting.key, &old, &new)).collect()
 }
 
@@ -111,7 +115,9 @@ pub fn confirms(old: &TopicConfig, new: &TopicConfig, named: &[&str]) -> bool {
     // A rebuild has only guessed how long such a topic keeps its records.
     let is_decided =
         !old.is_unknown() || named.contains(&"retention.ms") || named.contains(&"cleanup.policy");
-    is_decided && [old, new].into_iter().flat_map(deleting_settings).all(|limit| named.contains(&limit.key))
+    is_decided
+        && named.iter().any(|key| crate::Row::find(key).is_some())
+        && [old, new].into_iter().flat_map(deleting_settings).all(|limit| named.contains(&limit.key))
 }
 
 fn excess(bytes: u64) -> String {
@@ -202,6 +208,7 @@ mod tests {
     use crate::apply;
 
     const DEFAULTS: Defaults = Defaults::new(7_000);
+    const FLOORED: &str = "deletion.protection=true annotation.retention.floor.ms=9000";
 
     fn with(config: TopicConfig, text: &str) -> TopicConfig {
         let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
@@ -265,6 +272,10 @@ mod tests {
         ("", "delete.on.ack=true", "delete.on.ack"),
         ("delete.on.ack=true", "delete.on.ack=", ""),
         ("", "local.retention.ms=0 local.retention.bytes=0 offload.enabled=false", ""),
+        (FLOORED, "roll.ms=1000", ""),
+        (FLOORED, "retention.ms=8000", "retention.ms"),
+        (FLOORED, "retention.ms=9000 deletion.protection=false", ""),
+        (FLOORED, "deletion.protection=false", "retention.ms"),
         ("deletion.protection=true", "deletion.protection= roll.ms=1000 copies=1 read.only=true", ""),
     ];
 
@@ -291,6 +302,7 @@ mod tests {
             ("retention.bytes=5", "retention.ms=5", false),
             ("retention.bytes=5", "retention.ms=5 retention.bytes=", true),
             ("retention.ms=-1", "roll.ms=1000", true),
+            ("retention.ms=-1", "", false),
             ("cleanup.policy=compact delete.retention.ms=0", "cleanup.policy=compact", false),
         ] {
             let old = with(TopicConfig::default(), stored);

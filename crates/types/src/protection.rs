@@ -4,7 +4,7 @@
 //! also protects the messages of its queues. Neither holds between a topic and a queue that is read-only on it.
 
 use crate::{
-    GroupConfig, GroupMode, GroupName, GroupRecord, TopicConfig, TopicName,
+    GroupConfig, GroupMode, GroupName, GroupRecord, Settings, TopicConfig, TopicName,
     meta::{QUEUE_TOPICS_KEY, Rejection},
 };
 
@@ -12,16 +12,52 @@ use crate::{
 pub const TOPIC_KEY: &str = "deletion.protection";
 /// The key of a queue's protection.
 pub const QUEUE_KEY: &str = "queue.deletion.protection";
+/// The annotation in which a protected topic remembers the longest default retention that it has had, ms. Only brokers write it.
+pub const RETENTION_FLOOR_KEY: &str = "annotation.retention.floor.ms";
 /// The topic key that frees the records which no queue needs.
 pub const DELETE_ON_ACK: &str = "delete.on.ack";
 /// The setting of a queue that lists the topics which it got from a user who could not manage them.
 pub const READ_ONLY_TOPICS_KEY: &str = "internal.read.only.topics";
+
+/// The value that protection gets if a manifest that has `given` replaces settings that have `stored`. Only an explicit `false` lifts
+/// it, and a value that changes nothing leaves the stored one as it is.
+#[must_use]
+pub fn after_replacement<'a>(given: Option<&'a str>, stored: Option<&'a str>) -> Option<&'a str> {
+    match (given, stored) {
+        (None, _) | (Some("false"), None | Some("false")) => stored,
+        _ => given,
+    }
+}
+
+impl Settings {
+    /// Applies [`after_replacement`] to the protection's `key`, for settings that are to replace `stored`.
+    pub fn inherit_protection(&mut self, stored: &Self, key: &str) {
+        let value = after_replacement(self.get(key), stored.get(key)).map(str::to_owned);
+        self.set(key, value);
+    }
+}
 
 impl TopicConfig {
     /// Whether the topic itself has deletion protection.
     #[must_use]
     pub fn is_protected(&self) -> bool {
         self.settings.parse(TOPIC_KEY) == Some(true)
+    }
+
+    /// The retention that applies unless the topic has its own, ms, if that of the brokers is `brokers_ms`. Lowering theirs does not
+    /// lower that of a protected topic.
+    #[must_use]
+    pub fn default_retention_ms(&self, brokers_ms: u64) -> u64 {
+        match self.settings.parse::<u64>(RETENTION_FLOOR_KEY) {
+            Some(floor_ms) if self.is_protected() => floor_ms.max(brokers_ms),
+            _ => brokers_ms,
+        }
+    }
+
+    /// Stores `default_ms` as the floor of a protected topic that has no retention of its own, and removes that of any other.
+    pub fn set_retention_floor(&mut self, default_ms: u64) {
+        let has_floor = self.is_protected() && self.retention_ms.is_none();
+        self.settings.set(RETENTION_FLOOR_KEY, has_floor.then(|| default_ms.to_string()));
     }
 
     /// Whether the topic's protection extends to its queues, because what they remove is deleted from the topic.
@@ -82,5 +118,18 @@ impl Protector {
 impl From<Protector> for Rejection {
     fn from(protector: Protector) -> Self {
         Self::Protected { why: protector.explain() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_explicit_false_lifts_protection() {
+        let (on, off) = (Some("true"), Some("false"));
+        assert_eq!([None, off, on].map(|given| after_replacement(given, on)), [on, off, on]);
+        assert_eq!([None, off, on].map(|given| after_replacement(given, off)), [off, off, on]);
+        assert_eq!([None, off, on].map(|given| after_replacement(given, None)), [None, None, on]);
     }
 }

@@ -60,3 +60,28 @@ fn old_retention_and_compaction_delete_nothing_until_they_are_released() -> Resu
     assert_eq!(cluster.ok("admin hold list -o name")?, "");
     Ok(())
 }
+
+#[test]
+fn a_lower_default_retention_does_not_reach_a_protected_topic() -> Result<()> {
+    let set = vec!["broker.time-settle-ms=1s".to_owned(), "meta.tick-ms=1s".to_owned()];
+    let mut cluster = Cluster::start(Options { processes: false, set, ..Options::default() })?;
+    for (topic, flag) in [("kept", " --deletion-protection"), ("control", "")] {
+        cluster.ok(&format!("topic create {topic} --config roll.ms=1s{flag}"))?;
+        cluster.produce(topic, "a\n")?;
+    }
+    cluster.kill_all()?;
+    cluster.set_args(&["--set", "broker.retention-ms=1s"]);
+    cluster.up()?;
+
+    let manifest = MANIFEST
+        .replace("declared", "kept")
+        .replace("demo}", "demo}, adoption: Take, config: {roll.ms: '1000'}");
+    for command in ["apply -f -", "diff -f -"] {
+        cluster.attempt(command, &manifest)?.ok()?;
+    }
+    cluster.until("the unprotected topic expires", || count(&cluster, "control"), |left| *left == 0)?;
+    assert_eq!(count(&cluster, "kept")?, 1);
+    let asked = cluster.attempt("topic alter kept --deletion-protection=false --force", "")?;
+    ensure!(asked.code == Some(2) && asked.stderr.contains("older than 1s"), "{asked:?}");
+    Ok(())
+}

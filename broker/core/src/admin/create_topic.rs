@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode, TopicRecord,
     meta::{Command, Reply},
-    protection::TOPIC_KEY,
+    protection::{RETENTION_FLOOR_KEY, TOPIC_KEY},
 };
 
 use super::Admin;
@@ -192,6 +192,7 @@ impl Admin {
             let mut config = topic_config::apply(topic.config.clone(), keys, self.node.config()).ok()?;
             keep_protection(&mut config.settings, &topic.config.settings, TOPIC_KEY);
             config.settings.set(topic_config::WANTED_REPLICATION, None);
+            config.settings.set(RETENTION_FLOOR_KEY, None);
             Some(config)
         };
         // This broker may allow fewer replicas than the topic has, so both sides pass through its limits.

@@ -14,6 +14,7 @@ mod listing;
 mod readers;
 mod replicas;
 mod requests;
+pub(crate) mod retention_floors;
 pub(crate) mod single_replicas;
 pub(crate) mod streams;
 #[cfg(test)]
