@@ -7,6 +7,7 @@ use tidemill_runtime::{Health, Supervisor};
 use tidemill_types::{
     BookieId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, MemberId, MemberRole, PartitionId,
     TopicConfig, TopicId, TopicName,
+    gate::{Cause, Guard},
     member::Endpoint,
     meta::{AcquireItem, Assignment, CloseLedger, Command, CreateLedger, MemberSpec},
 };
@@ -87,7 +88,8 @@ impl Broker {
 
     /// Deletes a topic with its ledgers' records.
     pub(crate) async fn delete(&self, topic: TopicId) {
-        self.session.delete_topic(topic).await.unwrap().unwrap();
+        let permit = Guard::default().permit(Cause::Request).unwrap();
+        self.session.delete_topic(topic, permit).await.unwrap().unwrap();
     }
 }
 

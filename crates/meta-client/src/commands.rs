@@ -4,6 +4,7 @@ use futures::future::BoxFuture;
 use tidemill_types::{
     BookieState, GroupConfig, GroupName, GroupRecord, LedgerId, LedgerRecord, MemberId, PartitionId,
     PartitionRecord, TopicConfig, TopicId, TopicName, TopicRecord, Version,
+    gate::Permit,
     meta::{
         AcquireItem, Answer, CloseLedger, Command, CreateLedger, EnsembleChange, PartitionView, Query,
         Rejection, Release, Reply,
@@ -43,7 +44,7 @@ commands! {
     alter_topic(topic: TopicId, version: Option<Version>, partitions: Option<u32>, config: Option<TopicConfig>) -> TopicRecord =
         Command::AlterTopic { topic, version, partitions, config }, Reply::Topic(t) => t;
     /// Deletes a topic.
-    delete_topic(topic: TopicId) -> () = Command::DeleteTopic { topic }, Reply::Done => ();
+    delete_topic(topic: TopicId, permit: Permit) -> () = permit.delete_topic(topic), Reply::Done => ();
     /// Takes ownership of up to 1 000 partitions; judged one by one.
     acquire(items: Vec<AcquireItem>) -> Vec<Result<PartitionRecord, Rejection>> =
         Command::Acquire(items), Reply::Acquired(each) => each;

@@ -217,9 +217,10 @@ impl LogContext {
         if !topic.cleanup.policy.deletes() || crate::WriteMode::of(topic).is_mirror() {
             return None;
         }
-        let permit = topic.permit(Cause::Retention, None)?;
-        let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);
-        Some(permit.cover(topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms })))
+        let brokers_ms = u64::try_from(self.config.retention.as_millis()).unwrap_or(u64::MAX);
+        let default_ms = i64::try_from(topic.default_retention_ms(brokers_ms)).unwrap_or(i64::MAX);
+        let kept_ms = topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms });
+        topic.permit(Cause::Retention, None).map(|_| kept_ms)
     }
 
     /// What retention keeps of a topic at this moment.

@@ -61,13 +61,11 @@ impl Purges {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_types::gate::{Cause, Guard};
     use tidemill_types::{
         BookieState, ClusterId, Endpoint, Incarnation, MemberId, MemberRole, RequestId, Revision, SessionId,
         TopicConfig, TopicName,
-        meta::{
-            Adoption, Command, ControlAction, ControlCommand, MemberSpec, Reply, Request, TopicDeletion,
-            TopicWish,
-        },
+        meta::{Adoption, Command, ControlAction, ControlCommand, MemberSpec, Reply, Request, TopicWish},
     };
     use uuid::Uuid;
 
@@ -99,7 +97,8 @@ mod tests {
 
         fn delete(&mut self) {
             let name = TopicName::new("t").unwrap();
-            let deletion = TopicDeletion { name, uid: None, purge_after_ms: 1_000 };
+            let deletion =
+                Guard::default().permit(Cause::Request).unwrap().tombstone_topic(name, None, 1_000);
             self.control(ControlAction::TombstoneTopics(vec![deletion]));
         }
 

@@ -6,6 +6,7 @@ use tidemill_proto::meta::{
 };
 use tidemill_types::{
     TopicConfig, TopicName,
+    gate::{Cause, Guard},
     meta::{Answer, Query},
 };
 
@@ -220,7 +221,7 @@ async fn a_tombstone_is_purged_by_the_leader_and_watchers_hear_of_all_of_it() {
     use tidemill_meta_client::TopicsEvent;
     use tidemill_types::{
         Revision,
-        meta::{Adoption, Change as Changed, ControlAction, ControlCommand, TopicDeletion, TopicWish},
+        meta::{Adoption, Change as Changed, ControlAction, ControlCommand, TopicWish},
     };
     let mut m = Member::start(|c| {
         c.tick_ms = 20;
@@ -251,10 +252,12 @@ async fn a_tombstone_is_purged_by_the_leader_and_watchers_hear_of_all_of_it() {
             break;
         }
     }
-    let deletion = |name: &str, purge_after_ms| TopicDeletion {
-        name: TopicName::new(name).unwrap(),
-        uid: None,
-        purge_after_ms,
+    let deletion = |name: &str, purge_after_ms| {
+        Guard::default().permit(Cause::Request).unwrap().tombstone_topic(
+            TopicName::new(name).unwrap(),
+            None,
+            purge_after_ms,
+        )
     };
     until("quorum time", || async { (mirror.table().wall_ms() > 0).then_some(()) }).await;
     control(ControlAction::TombstoneTopics(vec![deletion("short", 100), deletion("long", 1 << 36)])).await;

@@ -10,6 +10,7 @@ use tidemill_runtime::{
 };
 use tidemill_types::{
     BookieState, MemberId, PartitionId, RequestId, SessionId, TopicConfig, TopicName,
+    gate::{Cause, Guard},
     meta::{Answer, Command, ControlAction, ControlCommand, Query, Rejection, Request},
 };
 
@@ -100,7 +101,7 @@ async fn commands_of_the_leader_are_not_taken_from_outside() {
         Command::Tick { wall_ms: 1, jump: false },
         Command::Init { cluster: cluster() },
         Command::Assign(Vec::new()),
-        Command::DeleteTopic { topic: tidemill_types::TopicId(1) },
+        Guard::default().permit(Cause::Request).unwrap().delete_topic(tidemill_types::TopicId(1)),
         Command::SetMemberState { member: member_id, state: BookieState::Lost, restarting: false },
         Command::SetMemberState { member: member_id, state: BookieState::Draining, restarting: true },
         Command::Control(ControlCommand {

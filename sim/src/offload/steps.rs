@@ -96,11 +96,7 @@ impl World {
             }
             Step::Trim(to) => {
                 self.trims -= 1;
-                self.send(Command::AdvanceLogStart {
-                    partition: PARTITION,
-                    epoch: self.epoch(),
-                    to: Offset(to),
-                });
+                self.send(crate::queue::permit().advance_log_start(PARTITION, self.epoch(), Offset(to)));
             }
             Step::Compact => {
                 self.trims -= 1;

@@ -67,7 +67,7 @@ fn plan_erasure(w: &World, n: u8) -> Option<Rewrite> {
 pub(super) fn truncate(w: &mut World, n: u8) {
     w.left.truncations -= 1;
     let (epoch, to) = (w.owners[usize::from(n)].epoch, Offset(w.log_start() + 1));
-    send(w, n, Command::AdvanceLogStart { partition: PARTITION, epoch, to });
+    send(w, n, crate::queue::permit().advance_log_start(PARTITION, epoch, to));
 }
 
 pub(super) fn merge(scope: &PartitionScope, w: &mut World, n: u8) {

@@ -10,6 +10,7 @@ use tidemill_runtime::{Health, Metrics, Supervisor};
 use tidemill_types::{
     BookieId, BookieState, ClusterId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, Member, MemberId,
     MemberRole, PartitionId, TopicConfig, TopicId, TopicName,
+    gate::{Cause, Guard},
     member::Endpoint,
     meta::{AcquireItem, Answer, CloseLedger, CreateLedger, MemberSpec, Query},
 };
@@ -158,7 +159,8 @@ impl Broker {
 
     /// Deletes a topic.
     pub(crate) async fn delete(&self, topic: TopicId) {
-        self.session.delete_topic(topic).await.unwrap().unwrap();
+        let permit = Guard::default().permit(Cause::Request).unwrap();
+        self.session.delete_topic(topic, permit).await.unwrap().unwrap();
     }
 
     /// Starts to drain a bookie.

@@ -11,7 +11,8 @@ use tidemill_partition_log::LogState;
 use tidemill_types::{
     ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
     gate::Permit,
-    meta::{Command, Reply},
+    meta::Reply,
+    protection::{Protector, TOPIC_KEY},
     topic_schema,
 };
 
@@ -21,7 +22,10 @@ use crate::{
     api::TopicInfo,
     error::RequestError,
     limits::MAX_PARTITIONS,
-    metadata::{gate, live_owner},
+    metadata::{
+        gate::{self, OnHold},
+        live_owner,
+    },
     names::user_topic_name,
     topic_config,
 };
@@ -32,7 +36,8 @@ pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ALTER_ATTEMPTS: u32 = 5;
 
 impl Admin {
-    /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key.
+    /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key. It ends the hold of a
+    /// restore only if it names every setting that deletes records.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, an invalid partition count or configuration, or one that endangers the messages of a queue.
@@ -42,6 +47,18 @@ impl Admin {
         name: &'a str,
         partitions: Option<u32>,
         changes: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
+        self.change_topic(ctx, name, partitions, changes, OnHold::ReleaseIfConfirmed)
+    }
+
+    /// [`Self::alter_topic`], where `on_hold` says whether it may end a hold.
+    pub(crate) fn change_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        partitions: Option<u32>,
+        changes: &'a HashMap<String, String>,
+        on_hold: OnHold,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
             let permission = match partitions {
@@ -65,9 +82,14 @@ impl Admin {
                     );
                     return Err(RequestError::invalid("partitions", n, &allowed));
                 }
+                if old.config.is_protected() && changes.get(TOPIC_KEY).is_some_and(String::is_empty) {
+                    return Err(gate::reset_refused(&action, &Protector::Topic(old.name)));
+                }
                 let mut config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
                 let named: Vec<&str> = changes.keys().map(String::as_str).collect();
-                if tidemill_topic_config::confirms(&old.config, &config, &named) {
+                if on_hold == OnHold::ReleaseIfConfirmed
+                    && tidemill_topic_config::confirms(&old.config, &config, &named)
+                {
                     config.settings.release_hold();
                 }
                 let count = partitions.unwrap_or(old.partitions);
@@ -79,9 +101,8 @@ impl Admin {
                 self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
-                let command =
-                    Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
-                match self.metadata.propose(ctx, &action, permit.cover(command)).await {
+                let command = permit.alter_topic(&old, partitions, config);
+                match self.metadata.propose(ctx, &action, command).await {
                     Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
                     Ok(_) => return Err(RequestError::unexpected_response(&action)),
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
@@ -137,10 +158,10 @@ impl Admin {
         ctx: &RequestContext,
         name: &str,
         id: TopicId,
-        _: Permit,
+        permit: Permit,
     ) -> Result<(), RequestError> {
         let action = format!("delete topic {name}");
-        self.metadata.propose(ctx, &action, Command::DeleteTopic { topic: id }).await?;
+        self.metadata.propose(ctx, &action, permit.delete_topic(id)).await?;
         // The client's next request to this broker should not see the topic.
         let is_gone = || self.metadata.topic_id_of(name) != Some(id);
         self.metadata.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), is_gone).await;

@@ -7,6 +7,7 @@ use tidemill_types::{
     TopicId, Version,
     gate::{Cause, Guard},
     meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish},
+    protection::TOPIC_KEY,
 };
 
 use super::{
@@ -107,6 +108,9 @@ impl Control {
             Some(old) => topic_config::with_annotations_of(config, &old.config),
             None => config,
         };
+        let stored = old.as_ref().map(|old| old.config.clone()).unwrap_or_default();
+        config.settings.inherit_protection(&stored.settings, TOPIC_KEY);
+        config.set_retention_floor(stored.default_retention_ms(self.node.config().retention_ms));
         // A spec with the hold repeats the stored settings, as an undeletion does, and so confirms nothing.
         let hold = tidemill_types::hold::RESTORE_HOLD;
         if let Some(old) = old.as_ref().filter(|_| spec.config.get(hold).is_some_and(|v| !v.is_empty())) {
@@ -128,7 +132,7 @@ impl Control {
         self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
         let TopicSpec { partitions, claim, adoption, .. } = spec;
         Ok((
-            permit.cover(TopicWish { name, partitions, config, claim, adoption }),
+            permit.apply_topic(name, partitions, config, claim, adoption),
             guarded.map(|old| (old.id, old.version)),
         ))
     }

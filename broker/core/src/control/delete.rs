@@ -134,7 +134,7 @@ impl Control {
         if spec.only_if_empty {
             self.check_empty(ctx, &name, false).await?;
         }
-        Ok(permit.cover(TopicDeletion { name, uid: spec.claim_uid, purge_after_ms: spec.purge_after_ms }))
+        Ok(permit.tombstone_topic(name, spec.claim_uid, spec.purge_after_ms))
     }
 
     /// A record may have arrived between the first check and the deletion. Writes have stopped now, so this check is final.

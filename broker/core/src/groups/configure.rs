@@ -32,9 +32,9 @@ impl Groups {
         ctx: &RequestContext,
         name: GroupName,
         version: Option<Version>,
-        _: Permit,
+        permit: Permit,
     ) -> Result<Version, RequestError> {
-        self.set_group_config(ctx, name, version, None).await
+        self.set_group_config(ctx, &name, permit.remove_group(name.clone(), version)).await
     }
 
     /// Stores a configuration that the caller has authorized and validated.
@@ -45,22 +45,18 @@ impl Groups {
         version: Option<Version>,
         config: GroupConfig,
     ) -> Result<Version, RequestError> {
-        self.set_group_config(ctx, name, version, Some(config)).await
+        self.set_group_config(ctx, &name, Command::ConfigureGroup { name: name.clone(), version, config })
+            .await
     }
 
     async fn set_group_config(
         &self,
         ctx: &RequestContext,
-        name: GroupName,
-        version: Option<Version>,
-        config: Option<GroupConfig>,
+        name: &GroupName,
+        command: Command,
     ) -> Result<Version, RequestError> {
-        crate::names::check_not_generated(&name)?;
+        crate::names::check_not_generated(name)?;
         let action = format!("configure group {name}");
-        let command = match config {
-            Some(config) => Command::ConfigureGroup { name, version, config },
-            None => Command::RemoveGroup { name, version },
-        };
         match self.metadata.try_propose(ctx, &action, command).await? {
             Ok(Reply::Group(g)) => Ok(g.version),
             Ok(Reply::Done) => Ok(Version(0)),
@@ -105,6 +101,9 @@ impl Groups {
                 desired.settings.set(key, Some(value.to_owned()));
             }
         }
+        if desired.mode != tidemill_types::GroupMode::Stream {
+            desired.settings.inherit_protection(&current.settings, tidemill_types::protection::QUEUE_KEY);
+        }
         let config = GroupConfig {
             session_ms: desired.session_ms.or(current.session_ms),
             rebalance_ms: desired.rebalance_ms.or(current.rebalance_ms),
@@ -122,14 +121,10 @@ impl Groups {
         &self,
         ctx: &RequestContext,
         name: &GroupName,
-        _: Permit,
+        permit: Permit,
     ) -> Result<(), RequestError> {
         let action = format!("remove the configuration of group {name}");
-        match self
-            .metadata
-            .try_propose(ctx, &action, Command::RemoveGroup { name: name.clone(), version: None })
-            .await?
-        {
+        match self.metadata.try_propose(ctx, &action, permit.remove_group(name.clone(), None)).await? {
             Ok(_) | Err(Rejection::NotFound { .. }) => Ok(()),
             Err(r) => Err(RequestError::rejected(&action, &r)),
         }

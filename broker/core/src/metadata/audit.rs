@@ -86,8 +86,8 @@ fn has_old_state(table: &MetaTable, command: &Command) -> bool {
         Command::AlterTopic { topic, version, .. } => {
             table.topic(*topic).is_some_and(|t| Some(t.version) == *version)
         }
-        Command::DeleteTopic { topic } => table.topic(*topic).is_some(),
-        Command::ConfigureGroup { name, version, .. } | Command::RemoveGroup { name, version } => {
+        Command::DeleteTopic { topic, .. } => table.topic(*topic).is_some(),
+        Command::ConfigureGroup { name, version, .. } | Command::RemoveGroup { name, version, .. } => {
             *version == Some(table.group(name).map_or(Version(0), |group| group.version))
         }
         _ => true,
@@ -107,7 +107,7 @@ fn of_command(table: &MetaTable, command: &Command, broker: &BrokerConfig) -> Op
             }
             None => topics::by_id("alter topic", table, *topic),
         }),
-        Command::DeleteTopic { topic } => Some(topics::by_id("delete topic", table, *topic)),
+        Command::DeleteTopic { topic, .. } => Some(topics::by_id("delete topic", table, *topic)),
         Command::ConfigureGroup { name, version, config } => groups::configured(table, name, *version, config),
         Command::RemoveGroup { name, .. } => {
             let unknown = || Change::group(groups::REMOVE, name).expected(false);

@@ -28,6 +28,15 @@ pub(crate) enum Extent {
     Empty,
 }
 
+/// What a change of settings does to the hold of a restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnHold {
+    /// A person asks for the change, so it ends the hold if it names every setting that deletes.
+    ReleaseIfConfirmed,
+    /// A client's declaration or the broker itself makes the change, while nobody watches.
+    Keep,
+}
+
 fn refused(action: &str, consequence: &str, refusal: &Refusal) -> RequestError {
     match refusal {
         Refusal::Protected(by) => RequestError::protected(action, &format!("{consequence}{}", by.explain())),
@@ -48,6 +57,11 @@ pub(crate) fn permit_change(
 ) -> Result<Permit, RequestError> {
     let refused = |refusal| refused(action, &format!("{}, but ", sentence(deletions)), &refusal);
     guard.permit_change(deletions).map_err(refused)
+}
+
+/// The error for a request that resets the protection of `object` instead of setting it to `false`.
+pub(crate) fn reset_refused(action: &str, object: &Protector) -> RequestError {
+    RequestError::protected(action, &format!("a reset does not lift protection: {}", object.explain()))
 }
 
 /// Names a protected queue only to those who may see it.
@@ -97,8 +111,8 @@ impl Metadata {
         ctx: &RequestContext,
         name: &str,
     ) -> Result<Permit, RequestError> {
-        let own = self.permit_on_topic(ctx, "delete", name)?;
-        self.permit_removal(ctx, &format!("delete topic {name}"), own.cover(Removed::Topic(name)))
+        self.permit_on_topic(ctx, "delete", name)
+            .and_then(|_| self.permit_removal(ctx, &format!("delete topic {name}"), Removed::Topic(name)))
     }
 
     /// Whether the topic with this name deletes what its queues remove, and is protected.
@@ -166,13 +180,12 @@ impl Metadata {
             }
             Extent::Empty => Guard::default(),
         };
-        let own = permit(&action, &guard, Cause::Request)?;
         let removed = if extent == Extent::WithTopic {
             Removed::Topic(queue.name.as_str())
         } else {
             Removed::Queue(queue)
         };
-        self.permit_removal(ctx, &action, own.cover(removed))
+        permit(&action, &guard, Cause::Request).and_then(|_| self.permit_removal(ctx, &action, removed))
     }
 
     /// Asks the gate about the removal of a group's configuration, which may define a queue. It reads the current metadata only

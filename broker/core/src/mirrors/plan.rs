@@ -213,13 +213,7 @@ impl Planner<'_> {
         if partitions == topic.partitions && config == topic.config && source_digest.is_none() {
             return self.check_claim(source, local);
         }
-        step(MirrorStep::Update {
-            topic: topic.id,
-            version: topic.version,
-            partitions,
-            config: permit.cover(config),
-            source_digest,
-        })
+        step(permit.update_mirrored(topic, partitions, config, source_digest))
     }
 
     /// Returns `config`, if the gate allows it.

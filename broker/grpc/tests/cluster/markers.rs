@@ -4,7 +4,8 @@ use tidemill_proto::v1::{self, transactions_client::TransactionsClient};
 use tidemill_record::{BatchBuilder, BatchOptions, Limits, ProducerFields};
 use tidemill_types::{
     ErrorCode, MemberRole, RequestId, TopicId,
-    meta::{self, Answer, Command, Query},
+    gate::{Cause, Guard},
+    meta::{self, Answer, Query},
 };
 use tokio_stream::StreamExt;
 use tonic::{Response, Status};
@@ -155,8 +156,11 @@ async fn a_transaction_whose_coordinator_lost_its_state_is_aborted() {
         panic!("members")
     };
     let session = members.iter().find(|m| m.role == MemberRole::Bookie).unwrap().session.unwrap();
-    let request =
-        meta::Request { session, request: RequestId(u64::MAX), command: Command::DeleteTopic { topic } };
+    let request = meta::Request {
+        session,
+        request: RequestId(u64::MAX),
+        command: Guard::default().permit(Cause::Request).unwrap().delete_topic(topic),
+    };
     c.client.propose_request(&request).await.unwrap().unwrap();
 
     metric_is(&b, "transactions_orphaned_total", 1.0).await;

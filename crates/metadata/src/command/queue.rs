@@ -30,7 +30,7 @@ impl State {
                 QueueChange::Create { name, config, topic } => {
                     self.create_queue(session, name, config, topic.as_ref(), out)
                 }
-                QueueChange::Delete { name, id, topic, version } => {
+                QueueChange::Delete { name, id, topic, version, .. } => {
                     self.delete_queue(session, name, (*id, *version), *topic, out)
                 }
                 QueueChange::Configure { name, id, version, settings } => {

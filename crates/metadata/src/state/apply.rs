@@ -167,7 +167,7 @@ impl State {
             Command::AlterTopic { topic, version, partitions, config } => {
                 self.alter_topic(*topic, *version, *partitions, config.as_ref(), out)
             }
-            Command::DeleteTopic { topic } => self.delete_topic(*topic, out),
+            Command::DeleteTopic { topic, .. } => self.delete_topic(*topic, out),
             Command::Assign(items) => self.assign(items, out),
             Command::Acquire(items) => self.acquire(session, items, out),
             Command::Release(items) => self.release(session, items, out),
@@ -181,11 +181,11 @@ impl State {
             Command::DropChain { partition, epoch, last } => {
                 self.drop_chain(session, *partition, *epoch, *last, out)
             }
-            Command::AdvanceLogStart { partition, epoch, to } => {
+            Command::AdvanceLogStart { partition, epoch, to, .. } => {
                 self.check_may_expire(partition.topic)?;
                 self.advance_log_start(session, *partition, *epoch, *to, out)
             }
-            Command::DeleteRecords { partition, epoch, to } => {
+            Command::DeleteRecords { partition, epoch, to, .. } => {
                 self.delete_records(session, *partition, *epoch, *to, out)
             }
             Command::SetLogStart { partition, epoch, to } => {
@@ -199,7 +199,7 @@ impl State {
             Command::ConfigureGroup { name, version, config } => {
                 self.configure_group(name, *version, config, out)
             }
-            Command::RemoveGroup { name, version } => self.remove_group(name, *version, out),
+            Command::RemoveGroup { name, version, .. } => self.remove_group(name, *version, out),
             Command::Queues(changes) => self.change_queues(session, changes, out),
             Command::Control(c) => self.control(c, out).map(Reply::Control),
             Command::StartRecoveries(items) => self.start_recoveries(items),

@@ -19,7 +19,7 @@ fn chain(c: &Cluster) -> Vec<(u64, i64)> {
 }
 
 fn trim(epoch: Epoch, to: i64) -> Command {
-    Command::AdvanceLogStart { partition: p(0), epoch, to: Offset(to) }
+    crate::permit().advance_log_start(p(0), epoch, Offset(to))
 }
 
 /// Closes the last ledger idly.

@@ -125,14 +125,14 @@ fn retention_that_came_first_makes_a_swap_fail() {
     let (mut c, l) = chain_of_four();
     let (s, epoch) = c.owner(0);
     let new = output(&mut c, 12);
-    c.ok(s, Command::AdvanceLogStart { partition: p(0), epoch, to: Offset(8) });
+    c.ok(s, crate::permit().advance_log_start(p(0), epoch, Offset(8)));
     assert_conflict(&c.no(s, swap(epoch, &l[..2], &[new])), "does not begin");
     c.ok(s, discard(epoch, &[new]));
     assert!(c.state.ledger(new).is_none());
     // And the other way round: the swapped ledgers are trimmed as any other.
     let new = output(&mut c, 5);
     c.ok(s, swap(epoch, &l[1..2], &[new]));
-    c.ok(s, Command::AdvanceLogStart { partition: p(0), epoch, to: Offset(12) });
+    c.ok(s, crate::permit().advance_log_start(p(0), epoch, Offset(12)));
     assert_eq!(chain(&c), [(l[2], 12), (l[3], 15)]);
 }
 

@@ -24,7 +24,7 @@ fn done(c: &mut Cluster, w: TopicWish) -> TopicDone {
 
 fn delete(c: &mut Cluster, n: &str, uid: Option<u32>, after: i64) -> Result<TopicTombstoned, Rejection> {
     let uid = uid.map(|u| claim(u).uid);
-    let d = TopicDeletion { name: name(n), uid, purge_after_ms: after };
+    let d = crate::permit().tombstone_topic(name(n), uid, after);
     match c.control(ControlAction::TombstoneTopics(vec![d])) {
         ControlReply::Tombstoned(mut v) => v.remove(0),
         other => panic!("{other:?}"),
@@ -179,7 +179,7 @@ fn adoption_of_a_topic_that_nobody_claims() {
     assert_eq!(done(&mut c, wish("t", 3, Some(1), Adoption::IfMatches)), TopicDone::Changed);
     assert_eq!(done(&mut c, wish("t", 4, Some(1), Adoption::Fail)), TopicDone::Changed, "it is its own now");
     let s = c.session(11);
-    let refused = c.no(s, Command::DeleteTopic { topic: TopicId(1) });
+    let refused = c.no(s, crate::permit().delete_topic(TopicId(1)));
     assert!(matches!(refused, Rejection::Claimed { holder: Some(h), .. } if h == claim(1)));
 }
 
@@ -332,7 +332,7 @@ fn a_trial_tells_what_would_happen_and_changes_nothing() {
     let Ok(ControlReply::Applied(results)) = attempt(ControlAction::ApplyTopics(wishes)) else { panic!() };
     assert_eq!(results[0].as_ref().unwrap().done, TopicDone::Created);
     assert_invalid(results[1].as_ref().unwrap_err(), "partitions");
-    let d = TopicDeletion { name: name("t"), uid: None, purge_after_ms: 1 };
+    let d = crate::permit().tombstone_topic(name("t"), None, 1);
     assert!(attempt(ControlAction::TombstoneTopics(vec![d])).is_ok());
     assert_invalid(&attempt(ControlAction::CheckEpoch).unwrap_err(), "dry_run");
     assert_eq!(c.state.snapshot().encode().unwrap(), before);

@@ -222,7 +222,7 @@ fn commands(s: &mut Samples) {
                 config: Some(config),
             },
         ),
-        ("", Command::DeleteTopic { topic: TopicId(3) }),
+        ("", crate::permit().delete_topic(TopicId(3))),
         (
             "",
             Command::Assign(vec![
@@ -270,7 +270,7 @@ fn commands(s: &mut Samples) {
             Command::Append(Append { partition, epoch, prev: Some(ledger), append: link(LedgerId(10), 300) }),
         ),
         ("", Command::EndSession { session: SessionId(9), member: member(4), incarnation: Incarnation(77) }),
-        ("", Command::AdvanceLogStart { partition, epoch, to: Offset(300) }),
+        ("", crate::permit().advance_log_start(partition, epoch, Offset(300))),
         ("", Command::DropChain { partition, epoch, last: ledger }),
         ("", Command::SetLogStart { partition, epoch, to: Offset(300) }),
         ("", Command::AllocateProducerIds { count: 1_000 }),
@@ -289,7 +289,7 @@ fn commands(s: &mut Samples) {
                 config: group_config(),
             },
         ),
-        ("", Command::RemoveGroup { name: group_name("billing"), version: Some(version) }),
+        ("", crate::permit().remove_group(group_name("billing"), Some(version))),
     ] {
         s.command(name, command);
     }
@@ -316,8 +316,8 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
         (
             Some(300),
             ControlAction::TombstoneTopics(vec![
-                TopicDeletion { name: name("orders"), uid, purge_after_ms: 259_200_000 },
-                TopicDeletion { name: name("orders"), uid: None, purge_after_ms: 0 },
+                crate::permit().tombstone_topic(name("orders"), uid, 259_200_000),
+                crate::permit().tombstone_topic(name("orders"), None, 0),
             ]),
         ),
         (Some(300), ControlAction::RestoreTopics(vec![tombstone])),
@@ -573,12 +573,7 @@ fn queues(s: &mut Samples) {
     };
     let changes = vec![
         QueueChange::Create { name: group_name("q"), config, topic: Some((2, TopicConfig::default())) },
-        QueueChange::Delete {
-            name: group_name("r"),
-            id: 7,
-            topic: Some(TopicId(3)),
-            version: Some(Version(2)),
-        },
+        crate::permit().delete_queue(group_name("r"), 7, Some(TopicId(3)), Some(Version(2))),
         QueueChange::Configure {
             name: group_name("s"),
             id: 8,
@@ -778,7 +773,7 @@ fn rebuilds(s: &mut Samples) {
 
 /// What feature level 18 adds for deletion protection.
 fn protection(s: &mut Samples) {
-    s.command("", Command::DeleteRecords { partition: p(3), epoch: Epoch(4), to: Offset(300) });
+    s.command("", crate::permit().delete_records(p(3), Epoch(4), Offset(300)));
     let spec = || crate::protection::spec(crate::protection::topic_config(true, Some(1_000)));
     let action =
         ControlAction::ApplyCheckedTopics(vec![(spec(), Some((TopicId(1), Version(300)))), (spec(), None)]);
@@ -865,11 +860,11 @@ fn controlled_cluster() -> Cluster {
     for action in [
         ControlAction::AcquireOperatorEpoch { holder: "operator-0".into() },
         ControlAction::ApplyTopics(vec![wish("kept", 1), wish("deleted", 2)]),
-        ControlAction::TombstoneTopics(vec![TopicDeletion {
-            name: name("deleted"),
-            uid: Some(claim(2).uid),
-            purge_after_ms: 1_000,
-        }]),
+        ControlAction::TombstoneTopics(vec![crate::permit().tombstone_topic(
+            name("deleted"),
+            Some(claim(2).uid),
+            1_000,
+        )]),
     ] {
         c.lead(Command::Control(ControlCommand { epoch: None, action }));
     }

@@ -10,7 +10,7 @@ fn configure(version: Option<u64>, config: GroupConfig) -> Command {
 }
 
 fn remove(version: Option<u64>) -> Command {
-    Command::RemoveGroup { name: group_name("billing"), version: version.map(Version) }
+    crate::permit().remove_group(group_name("billing"), version.map(Version))
 }
 
 #[test]

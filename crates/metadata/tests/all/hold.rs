@@ -1,9 +1,7 @@
 //! The holds that a restore puts on topics and groups.
 
 use tidemill_types::hold::RESTORE_HOLD;
-use tidemill_types::meta::{
-    Adoption, Command, ControlAction, ControlReply, TombstoneRef, TopicDeletion, TopicWish,
-};
+use tidemill_types::meta::{Adoption, Command, ControlAction, ControlReply, TombstoneRef, TopicWish};
 use tidemill_types::restore::{ImportId, ImportScope, RestoreCommand};
 use tidemill_types::{GroupConfig, OFFSETS_TOPIC, Offset, TopicConfig, TopicId};
 
@@ -27,7 +25,7 @@ fn restored(scope: ImportScope, level: u32) -> Cluster {
     }
     let config = GroupConfig::default();
     old.ok(session, Command::ConfigureGroup { name: group_name("g"), version: None, config });
-    let deletion = TopicDeletion { name: name("gone"), uid: None, purge_after_ms: 0 };
+    let deletion = crate::permit().tombstone_topic(name("gone"), None, 0);
     old.control(ControlAction::TombstoneTopics(vec![deletion]));
     if scope == ImportScope::Data {
         old.state.prepare_restore("s3://old", Vec::new());
@@ -97,15 +95,15 @@ fn the_quorum_refuses_retention_and_due_purges_until_the_release() {
     c.acquire(11, 0);
     let (session, epoch) = c.owner(0);
     let (partition, to) = (p(0), Offset(0));
-    assert_conflict(&c.no(session, Command::AdvanceLogStart { partition, epoch, to }), "held");
-    c.ok(session, Command::DeleteRecords { partition, epoch, to });
+    assert_conflict(&c.no(session, crate::permit().advance_log_start(partition, epoch, to)), "held");
+    c.ok(session, crate::permit().delete_records(partition, epoch, to));
     let ControlReply::Each(each) = c.control(ControlAction::PurgeTopics(tombstone(&c))) else { panic!() };
     assert_conflict(each[0].as_ref().unwrap_err(), "held");
 
     let release = RestoreCommand::ReleaseHolds { topics: vec![LIVE, DELETED], groups: vec![group_name("g")] };
     c.lead(Command::Restore(release));
     assert!(!c.state.has_holds());
-    c.ok(session, Command::AdvanceLogStart { partition, epoch, to });
+    c.ok(session, crate::permit().advance_log_start(partition, epoch, to));
     c.control(ControlAction::PurgeTopics(tombstone(&c)));
     assert!(c.state.topic(DELETED).is_none());
 }
@@ -115,7 +113,7 @@ fn neither_an_undeletion_nor_a_new_deletion_confirms_the_settings_but_the_new_pu
     let mut c = held();
     c.control(ControlAction::RestoreTopics(tombstone(&c)));
     assert!(c.state.is_topic_held(DELETED));
-    let deletion = TopicDeletion { name: name("gone"), uid: None, purge_after_ms: 0 };
+    let deletion = crate::permit().tombstone_topic(name("gone"), None, 0);
     c.control(ControlAction::TombstoneTopics(vec![deletion]));
     assert!(c.state.is_topic_held(DELETED) && !c.state.is_purge_held(DELETED));
     c.control(ControlAction::PurgeTopics(tombstone(&c)));

@@ -1,7 +1,7 @@
 //! `LowerTime`: an administrator ends a wrong jump of the time.
 
 use tidemill_metadata::needed_level;
-use tidemill_types::meta::{Change, Command, ControlAction, ControlCommand, Rejection, TopicDeletion};
+use tidemill_types::meta::{Change, Command, ControlAction, ControlCommand, Rejection};
 use tidemill_types::restore::{ImportId, ImportScope, RestoreCommand};
 use tidemill_types::{SessionId, TopicId};
 
@@ -15,7 +15,7 @@ fn lower(wall_ms: i64) -> Command {
 }
 
 fn delete(c: &mut Cluster) {
-    let deletion = TopicDeletion { name: name("t"), uid: None, purge_after_ms: 500 };
+    let deletion = crate::permit().tombstone_topic(name("t"), None, 500);
     c.control(ControlAction::TombstoneTopics(vec![deletion]));
 }
 

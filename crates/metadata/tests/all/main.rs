@@ -41,3 +41,10 @@ mod tenants;
 mod tier;
 mod topics;
 mod users;
+
+use tidemill_types::gate::{Cause, Guard, Permit};
+
+/// The quorum's own checks are tested here, so the broker's gate allows everything.
+fn permit() -> Permit {
+    Guard::default().permit(Cause::Request).unwrap()
+}

@@ -67,7 +67,7 @@ fn draining_leaves_enough_writable_bookies() {
     c.set_state(1, Draining).unwrap();
     assert_conflict(&c.set_state(2, Draining).unwrap_err(), "2 writable bookies would remain");
     let s = c.session(11);
-    c.ok(s, Command::DeleteTopic { topic: tidemill_types::TopicId(1) });
+    c.ok(s, crate::permit().delete_topic(tidemill_types::TopicId(1)));
     c.set_state(2, Draining).unwrap();
 }
 

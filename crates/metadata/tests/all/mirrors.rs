@@ -499,7 +499,7 @@ fn the_start_of_an_empty_partition_is_stored_once() {
 fn a_deleted_topic_takes_its_record_and_its_resync_along() {
     let (mut c, _) = sample_cluster();
     let id = topic(&c, "b").id;
-    c.ok(c.session(11), Command::DeleteTopic { topic: id });
+    c.ok(c.session(11), crate::permit().delete_topic(id));
     assert!(c.state.mirror_topic(id).is_none() && record(&c).resyncing.is_empty());
 }
 

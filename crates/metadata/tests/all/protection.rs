@@ -2,8 +2,7 @@
 
 use tidemill_metadata::{State, needed_level};
 use tidemill_types::meta::{
-    Adoption, Command, ControlAction, ControlCommand, ControlReply, QueueChange, Rejection, Reply,
-    TopicDeletion, TopicWish,
+    Adoption, Command, ControlAction, ControlCommand, ControlReply, Rejection, Reply, TopicWish,
 };
 use tidemill_types::protection::{DELETE_ON_ACK, QUEUE_KEY, READ_ONLY_TOPICS_KEY, TOPIC_KEY};
 use tidemill_types::{GroupConfig, GroupMode, Offset, TopicConfig, TopicId, Version};
@@ -50,7 +49,7 @@ fn configure(queue: &str, version: Option<Version>, settings: &[(&str, &str)]) -
 }
 
 fn delete_queue(queue: &str, topic: Option<TopicId>) -> Command {
-    Command::Queues(vec![QueueChange::Delete { name: group_name(queue), id: 0, topic, version: None }])
+    Command::Queues(vec![crate::permit().delete_queue(group_name(queue), 0, topic, None)])
 }
 
 /// A cluster whose topic `t` has an open ledger in partition 0.
@@ -63,11 +62,11 @@ fn cluster(level: u32) -> Cluster {
 
 /// The commands that delete the topic `t` or its records.
 fn deletions(c: &Cluster) -> [Command; 3] {
-    let deletion = TopicDeletion { name: name("t"), uid: None, purge_after_ms: 0 };
+    let deletion = crate::permit().tombstone_topic(name("t"), None, 0);
     [
-        Command::DeleteRecords { partition: p(0), epoch: c.owner(0).1, to: Offset(5) },
+        crate::permit().delete_records(p(0), c.owner(0).1, Offset(5)),
         control(ControlAction::TombstoneTopics(vec![deletion])),
-        Command::DeleteTopic { topic: TOPIC },
+        crate::permit().delete_topic(TOPIC),
     ]
 }
 
@@ -93,7 +92,7 @@ fn a_protected_topic_keeps_its_records_until_that_is_lifted_and_retention_contin
         assert_protected(&mut c, command);
     }
     assert!(c.state.group(&group_name("t")).is_some());
-    let retention = Command::AdvanceLogStart { partition: p(0), epoch: c.owner(0).1, to: Offset(2) };
+    let retention = crate::permit().advance_log_start(p(0), c.owner(0).1, Offset(2));
     send(&mut c, retention).unwrap();
     assert_eq!(c.partition(0).log_start, Offset(2));
 
@@ -112,7 +111,7 @@ fn a_protected_queue_protects_itself_and_its_topics_also_after_a_snapshot() {
     c.state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
     let of_queue = [
         delete_queue("q", None),
-        Command::RemoveGroup { name: group_name("q"), version: None },
+        crate::permit().remove_group(group_name("q"), None),
         Command::ConfigureGroup { name: group_name("q"), version: None, config: GroupConfig::default() },
     ];
     for command in deletions(&c).into_iter().chain(of_queue) {
@@ -129,7 +128,7 @@ fn a_queue_that_is_read_only_on_a_topic_does_not_protect_it() {
     let mut c = cluster(18);
     send(&mut c, configure("q", None, &[("queue.topics", "t"), (READ_ONLY_TOPICS_KEY, "t"), PROTECTED]))
         .unwrap();
-    assert_eq!(send(&mut c, Command::DeleteTopic { topic: TOPIC }), Ok(()));
+    assert_eq!(send(&mut c, crate::permit().delete_topic(TOPIC)), Ok(()));
 }
 
 #[test]

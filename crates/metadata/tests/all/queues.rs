@@ -24,7 +24,7 @@ fn temporary(name: &str, id: u64, host: SessionId) -> QueueChange {
 }
 
 fn delete(name: &str, id: u64, topic: Option<u64>) -> QueueChange {
-    QueueChange::Delete { name: group_name(name), id, topic: topic.map(TopicId), version: None }
+    crate::permit().delete_queue(group_name(name), id, topic.map(TopicId), None)
 }
 
 fn change(c: &mut Cluster, session: SessionId, changes: Vec<QueueChange>) -> Vec<Result<(), Rejection>> {
@@ -85,12 +85,8 @@ fn a_change_of_the_settings_stops_a_deletion_that_names_the_earlier_version() {
         version: Version(1),
         settings: config(id, None).settings,
     };
-    let delete_at = |version: u64| QueueChange::Delete {
-        name: group_name("a"),
-        id: 1,
-        topic: None,
-        version: Some(Version(version)),
-    };
+    let delete_at =
+        |version: u64| crate::permit().delete_queue(group_name("a"), 1, None, Some(Version(version)));
     let results =
         change(&mut c, s, vec![stored("a", 1), configure(9), configure(1), delete_at(1), delete_at(2)]);
     assert!(matches!(results[1], Err(Rejection::NotFound { .. })), "{results:?}");
@@ -119,7 +115,7 @@ fn a_temporary_queue_reserves_its_name_until_its_session_ends() {
     let name = group_name("a");
     let configure = Command::ConfigureGroup { name: name.clone(), version: None, config: group_config() };
     assert_invalid(&c.no(s, configure), "name");
-    let remove = Command::RemoveGroup { name: name.clone(), version: None };
+    let remove = crate::permit().remove_group(name.clone(), None);
     assert!(matches!(c.no(s, remove), Rejection::NotFound { .. }));
     assert_eq!(c.state.query(&Query::Group(name.clone())), Answer::Group(None));
     assert_eq!(c.state.query(&Query::Groups { after: None, limit: 10 }), Answer::Groups(vec![]));

@@ -8,7 +8,7 @@ use tidemill_types::meta::{
     AcquireItem, Adoption, Append, Assignment, BookieReport, BookieSpec, Change, ClaimRelease, CloseLedger,
     Command, Compaction, CompactionStep, ControlAction, ControlCommand, CreateLedger, EnsembleChange,
     Eviction, FinishRepair, ForceClose, MetaView, RecoveryStart, Rejection, Release, RepairOutcome, Request,
-    Roll, StartRepair, TakeOver, TombstoneRef, TopicDeletion, TopicWish,
+    Roll, StartRepair, TakeOver, TombstoneRef, TopicWish,
 };
 use tidemill_types::{
     BookieId, BookieState, EntryId, EntryRange, Epoch, GroupConfig, LedgerId, LedgerRecord, LedgerState,
@@ -189,11 +189,11 @@ fn control(d: &Drawer<'_>) -> Command {
             claim: (!n[2].is_multiple_of(3)).then(|| claim(uid)),
             adoption: [Adoption::Fail, Adoption::IfMatches, Adoption::Take][usize::from(n[4] % 3)],
         }]),
-        3 | 4 => ControlAction::TombstoneTopics(vec![TopicDeletion {
+        3 | 4 => ControlAction::TombstoneTopics(vec![crate::permit().tombstone_topic(
             name,
-            uid: (!n[2].is_multiple_of(3)).then(|| claim(uid).uid),
-            purge_after_ms: i64::from(n[4]) * 20,
-        }]),
+            (!n[2].is_multiple_of(3)).then(|| claim(uid).uid),
+            i64::from(n[4]) * 20,
+        )]),
         5 => ControlAction::PurgeTopics(vec![reference]),
         6 => ControlAction::RestoreTopics(vec![reference]),
         7 => ControlAction::ReleaseClaims(vec![ClaimRelease { name, uid: claim(uid).uid }]),
@@ -232,7 +232,7 @@ fn draw(state: &State, (kind, n): Step) -> Option<(SessionId, Command)> {
         3 => (quorum, Command::Tick { wall_ms: i64::from(n[0]) * 100, jump: n[1].is_multiple_of(4) }),
         4 if n[1].is_multiple_of(6) => {
             let topics: Vec<_> = state.topics().map(|t| t.id).collect();
-            (any, Command::DeleteTopic { topic: pick(&topics, n[0])? })
+            (any, crate::permit().delete_topic(pick(&topics, n[0])?))
         }
         4 if n[1].is_multiple_of(2) => {
             let topics: Vec<_> = state.topics().map(|t| t.id).collect();
@@ -350,7 +350,7 @@ fn draw(state: &State, (kind, n): Step) -> Option<(SessionId, Command)> {
         }
         22 if n[1] % 3 == 1 => {
             let to = Offset(state.partition(id)?.log_start.0 + i64::from(n[2] % 4));
-            (owner, Command::AdvanceLogStart { partition: id, epoch: d.epoch(id), to })
+            (owner, crate::permit().advance_log_start(id, d.epoch(id), to))
         }
         22 if n[3].is_multiple_of(2) => (owner, compaction(&d, id)),
         22 => {
@@ -365,7 +365,7 @@ fn draw(state: &State, (kind, n): Step) -> Option<(SessionId, Command)> {
             let current = state.group(&name).map_or(0, |g| g.version.0);
             let version = (!n[1].is_multiple_of(3)).then(|| Version(near(current, n[2])));
             if n[3].is_multiple_of(4) {
-                (any, Command::RemoveGroup { name, version })
+                (any, crate::permit().remove_group(name, version))
             } else {
                 let config = GroupConfig { session_ms: Some(u32::from(n[4]) * 50), ..GroupConfig::default() };
                 (any, Command::ConfigureGroup { name, version, config })

@@ -188,7 +188,7 @@ fn a_rebuilding_quorum_changes_no_topic_and_gives_up_no_bookie() {
     let session = c.session(11);
     for command in [
         Command::CreateTopic { name: name("new"), partitions: 1, config: TopicConfig::default() },
-        Command::DeleteTopic { topic: TopicId(1) },
+        crate::permit().delete_topic(TopicId(1)),
         Command::StartRecovery { ledger: LedgerId(1), version: Version(1) },
         Command::Restore(RestoreCommand::AddWriterToken { current: 0, next: 1 }),
         Command::Restore(RestoreCommand::Rebuild(RebuildCommand::Surveyed(member(1)))),
@@ -257,7 +257,7 @@ fn the_result_is_imported_once_and_keeps_what_members_did_meanwhile() {
     c.acquire(12, 0);
     assert!(c.create(0) > rebuilt.chain[1].ledger);
     // A gap has no object to delete.
-    c.ok(late, Command::DeleteTopic { topic: TopicId(1) });
+    c.ok(late, crate::permit().delete_topic(TopicId(1)));
     assert_eq!(c.state.garbage().count(), 0);
 }
 

@@ -8,7 +8,7 @@ use tidemill_types::exchange::*;
 use tidemill_types::meta::RoutingDone::{Changed, Created, Deleted, Unchanged};
 use tidemill_types::meta::{
     Adoption, Command, ControlAction, ControlCommand, ControlReply, QUEUE_SESSION_KEY, QueueChange,
-    Rejection, RoutingChange, RoutingDone, RoutingEvent, TopicDeletion,
+    Rejection, RoutingChange, RoutingDone, RoutingEvent,
 };
 use tidemill_types::restore::{ImportId, ImportScope, RestoreCommand};
 use tidemill_types::{GroupConfig, GroupMode, SessionId, TopicId, Version};
@@ -223,21 +223,13 @@ fn bindings_that_differ_only_in_arguments_are_distinct() {
 
 #[test]
 fn every_way_to_delete_a_destination_removes_its_bindings() {
-    let tombstone = TopicDeletion { name: name("t"), uid: None, purge_after_ms: 1_000 };
+    let tombstone = crate::permit().tombstone_topic(name("t"), None, 1_000);
     let action = ControlAction::TombstoneTopics(vec![tombstone]);
     for (destination, command) in [
-        (topic(), Command::DeleteTopic { topic: TopicId(1) }),
+        (topic(), crate::permit().delete_topic(TopicId(1))),
         (topic(), Command::Control(ControlCommand { epoch: None, action })),
-        (queue("q"), Command::RemoveGroup { name: group_name("q"), version: None }),
-        (
-            queue("q"),
-            Command::Queues(vec![QueueChange::Delete {
-                name: group_name("q"),
-                id: 0,
-                topic: None,
-                version: None,
-            }]),
-        ),
+        (queue("q"), crate::permit().remove_group(group_name("q"), None)),
+        (queue("q"), Command::Queues(vec![crate::permit().delete_queue(group_name("q"), 0, None, None)])),
         (
             queue("q"),
             Command::ConfigureGroup { name: group_name("q"), version: None, config: group_config() },
@@ -266,7 +258,7 @@ fn a_new_queue_with_an_old_name_has_no_bindings() {
     let mut c = Cluster::controlled();
     create_queue(&mut c, "q", false);
     done(&mut c, vec![declare("x", false), bind("x", queue("q"), "k")]);
-    c.ok(c.session(11), Command::RemoveGroup { name: group_name("q"), version: None });
+    c.ok(c.session(11), crate::permit().remove_group(group_name("q"), None));
     create_queue(&mut c, "q", false);
     assert_eq!(records(&c.state), ["x"]);
 }
@@ -283,7 +275,7 @@ fn with_deleted_subscriber(level: u32) -> Cluster {
     create_queue(&mut c, "q", false);
     let subscribe = RoutingChange::Bind { binding: subscription("x", "q", "s"), replaces: None };
     done(&mut c, vec![declare("x", false), bind("x", queue("q"), "k"), subscribe]);
-    c.ok(c.session(11), Command::RemoveGroup { name: group_name("q"), version: None });
+    c.ok(c.session(11), crate::permit().remove_group(group_name("q"), None));
     c
 }
 

@@ -113,7 +113,7 @@ fn who_may_send_what() {
     for command in [
         Command::CloseSession,
         Command::CreateTopic { name: name("x"), partitions: 1, config },
-        Command::DeleteTopic { topic: TopicId(1) },
+        crate::permit().delete_topic(TopicId(1)),
         Command::Acquire(Vec::new()),
         Command::Release(Vec::new()),
         Command::TakeOver(Vec::new()),
@@ -150,7 +150,7 @@ fn a_retry_gets_the_first_answer() {
     };
     let no = c.apply(&request).result;
     assert!(matches!(no, Err(Rejection::Exists { .. })));
-    c.ok(s, Command::DeleteTopic { topic: TopicId(1) });
+    c.ok(s, crate::permit().delete_topic(TopicId(1)));
     assert_eq!(c.apply(&request).result, no);
     // Another session's ids are its own.
     let other = c.session(12);

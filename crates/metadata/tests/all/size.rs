@@ -91,7 +91,7 @@ fn size_apply_pauses_at_most_20_ms_with_100_000_partitions() {
     assert_eq!(State::decode(&bytes).unwrap().revision(), handle.revision());
     eprintln!("read it back: {:?}", start.elapsed());
     let start = Instant::now();
-    t.send(s, Command::DeleteTopic { topic });
+    t.send(s, crate::permit().delete_topic(topic));
     eprintln!("delete the topic: {:?}", start.elapsed());
     assert!(t.state.ledger(ledgers[0]).is_none() && ledgers[0] > LedgerId(0));
 }

@@ -106,7 +106,7 @@ fn every_command_that_adds_partitions_respects_the_limit() {
     c.control(put("shop*"));
     assert_eq!(usage(&c).partitions, 13);
     c.ok(s, grow(4));
-    c.ok(s, Command::DeleteTopic { topic: topic.id });
+    c.ok(s, crate::permit().delete_topic(topic.id));
     assert_eq!(usage(&c).partitions, 9);
 }
 
@@ -148,7 +148,7 @@ fn a_size_comes_from_the_current_owner_and_ends_with_its_topic() {
     assert_eq!(usage(&c).stored_bytes, 700);
     let restored = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
     assert_eq!(statuses(&restored), statuses(&c.state));
-    c.ok(c.session(12), Command::DeleteTopic { topic: TopicId(1) });
+    c.ok(c.session(12), crate::permit().delete_topic(TopicId(1)));
     assert_eq!(usage(&c), TenantUsage { partitions: 0, queues: 1, stored_bytes: 0 });
 }
 

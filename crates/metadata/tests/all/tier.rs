@@ -99,7 +99,7 @@ fn collapse(old: &[LedgerId], members: &[TierSegment], upload: u64) -> TierStep 
 
 fn trim(c: &mut Cluster, to: i64) {
     let (s, epoch) = c.owner(0);
-    c.ok(s, Command::AdvanceLogStart { partition: p(0), epoch, to: Offset(to) });
+    c.ok(s, crate::permit().advance_log_start(p(0), epoch, Offset(to)));
 }
 
 fn garbage(c: &Cluster) -> Vec<(Uuid, bool)> {
@@ -227,7 +227,7 @@ fn kafka_15817_compaction_and_topic_deletion_leave_a_record_of_every_object() {
 
     let mut c = tiered_cluster();
     begin(&mut c, None, 103);
-    c.ok(c.session(11), Command::DeleteTopic { topic: TopicId(1) });
+    c.ok(c.session(11), crate::permit().delete_topic(TopicId(1)));
     let mut left = garbage(&c);
     left.sort();
     let plain = |n| (id(n), false);

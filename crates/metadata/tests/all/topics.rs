@@ -92,7 +92,7 @@ fn delete_takes_partitions_and_all_ledger_records() {
     let (mut c, linked) = Cluster::with_open_ledger();
     let ahead = c.create(0);
     let (s, epoch) = c.owner(0);
-    let applied = c.send(s, Command::DeleteTopic { topic: TopicId(1) });
+    let applied = c.send(s, crate::permit().delete_topic(TopicId(1)));
     let removed = |index| Change::PartitionRemoved(PartitionId { topic: TopicId(1), index });
     assert_eq!(applied.changes, [removed(0), removed(1), Change::TopicRemoved(TopicId(1))]);
     for l in [linked, ahead] {
@@ -100,7 +100,7 @@ fn delete_takes_partitions_and_all_ledger_records() {
     }
     assert_eq!(c.state.named_count(member(1)), 0);
     assert!(matches!(c.no(s, append(epoch, Some(linked), ahead, 0)), Rejection::NotFound { .. }));
-    assert!(matches!(c.no(s, Command::DeleteTopic { topic: TopicId(1) }), Rejection::NotFound { .. }));
+    assert!(matches!(c.no(s, crate::permit().delete_topic(TopicId(1))), Rejection::NotFound { .. }));
     // The name is free, the ids are not used again.
     let t = topic(c.ok(s, create_topic("t", 1)));
     assert_eq!(t.id, TopicId(2));

@@ -88,6 +88,7 @@ pub enum Command {
         config: Option<TopicConfig>,
     },
     /// Deletes a topic. Its name is available again immediately, and its partitions and ledger records are removed.
+    #[non_exhaustive]
     DeleteTopic {
         /// The topic.
         topic: TopicId,
@@ -125,6 +126,7 @@ pub enum Command {
     /// Links a ledger after a CLOSED ledger, or as the first ledger of a chain.
     Append(Append),
     /// Advances the log start, for retention or to delete records.
+    #[non_exhaustive]
     AdvanceLogStart {
         /// The partition.
         partition: PartitionId,
@@ -167,6 +169,7 @@ pub enum Command {
         config: GroupConfig,
     },
     /// Deletes the configuration of a consumer group. Its committed offsets are kept.
+    #[non_exhaustive]
     RemoveGroup {
         /// The group name.
         name: GroupName,
@@ -223,6 +226,7 @@ pub enum Command {
         to: Offset,
     },
     /// `AdvanceLogStart` for a user's truncation, which is rejected if the topic is protected. Requires feature level 18.
+    #[non_exhaustive]
     DeleteRecords {
         /// The partition.
         partition: PartitionId,

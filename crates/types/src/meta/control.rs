@@ -143,6 +143,7 @@ pub struct TopicWish {
 
 /// A topic to be deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct TopicDeletion {
     /// Name.
     pub name: TopicName,

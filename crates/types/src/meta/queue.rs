@@ -27,6 +27,7 @@ pub enum QueueChange {
         topic: Option<(u32, TopicConfig)>,
     },
     /// Deletes a queue. A temporary one can be deleted only by its session.
+    #[non_exhaustive]
     Delete {
         /// The name of its group.
         name: GroupName,

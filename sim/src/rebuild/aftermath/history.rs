@@ -7,7 +7,7 @@ use tidemill_partition_log::{rebuild::fixture, tier};
 use tidemill_types::{
     TopicConfig, TopicId, TopicRecord,
     generation::Served,
-    meta::{Command, ControlAction, TombstoneRef, TopicDeletion},
+    meta::{Command, ControlAction, TombstoneRef},
     restore::{ImportScope, RestoreCommand},
 };
 
@@ -152,7 +152,7 @@ impl History {
             }
             Event::Delete => {
                 let name = self.quorum.topic(TOPIC).ok_or("no topic")?.name.clone();
-                let deletion = TopicDeletion { name, uid: None, purge_after_ms: 1 };
+                let deletion = crate::queue::permit().tombstone_topic(name, None, 1);
                 control(&mut self.quorum, ControlAction::TombstoneTopics(vec![deletion]))?;
                 self.note_request(self.truth.wish, true);
             }

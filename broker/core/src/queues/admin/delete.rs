@@ -3,11 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_types::{
-    ErrorCode, GroupName, TopicId, Version,
-    gate::Permit,
-    meta::{QueueChange, Rejection},
-};
+use tidemill_types::{ErrorCode, GroupName, TopicId, Version, gate::Permit, meta::Rejection};
 
 use super::QueueAdmin;
 use crate::{
@@ -34,7 +30,7 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Removal {
     /// The topic that is deleted with it.
     topic: Option<TopicId>,
-    _permit: Permit,
+    permit: Permit,
 }
 
 pub(super) fn rejected(name: &GroupName, action: &str, rejection: &Rejection) -> RequestError {
@@ -178,7 +174,7 @@ impl QueueAdmin {
         if queue.options.dead_letter_exchange.is_some() {
             self.calls.await_dead_letters(ctx, name).await;
         }
-        Ok(Removal { topic, _permit: permit })
+        Ok(Removal { topic, permit })
     }
 
     /// Removes a stored queue and `topic` from the metadata.
@@ -186,13 +182,13 @@ impl QueueAdmin {
         &'a self,
         ctx: &'a RequestContext,
         queue: &'a Definition,
-        Removal { topic, .. }: Removal,
+        Removal { topic, permit }: Removal,
         version: Option<Version>,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let (name, id) = (queue.name(), queue.options.id);
             let action = format!("delete queue {name}");
-            let change = QueueChange::Delete { name: name.clone(), id, topic, version };
+            let change = permit.delete_queue(name.clone(), id, topic, version);
             let deleted = self.catalog.change_queue(ctx, &action, change).await?;
             deleted.map_err(|rejection| rejected(name, &action, &rejection))
         })

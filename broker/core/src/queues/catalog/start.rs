@@ -1,7 +1,7 @@
 //! The settings that record which topics a queue reads from their first record.
 
 use tidemill_queue::{Options, keys};
-use tidemill_types::{GroupConfig, GroupName, Offset, StartAt, TopicId};
+use tidemill_types::{GroupConfig, GroupName, Offset, StartAt, TopicId, gate::Permit};
 
 use super::{
     Catalog,
@@ -35,6 +35,7 @@ impl Catalog {
         name: &GroupName,
         old: Option<&Options>,
         config: &mut GroupConfig,
+        _: Permit,
     ) {
         let new = Options::stored(&config.settings);
         let is_added = |topic: &str| old.is_none_or(|old| topic_names(name, old).all(|known| known != topic));

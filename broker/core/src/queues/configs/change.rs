@@ -71,7 +71,7 @@ impl GroupConfigs {
                 None => self.prepare_creation(name, config),
             }
             let permit = Box::pin(self.permit_first_reader(ctx, name, config)).await?;
-            self.catalog.mark_trimmed(name, old_options, permit.cover(&mut *config));
+            self.catalog.mark_trimmed(name, old_options, config, permit);
             self.catalog.mark_newest(name, old_options, config);
             self.catalog.mark_route(ctx, name, old, config);
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config);
@@ -111,8 +111,11 @@ impl GroupConfigs {
         let is_other = [keys::TOPICS, keys::DECLARED_DURABLE, keys::SUBSCRIBED]
             .iter()
             .any(|key| config.settings.get(key).is_some());
-        let has_own_topic =
-            self.metadata.topic_id_of(name.as_str()).is_none_or(|id| self.catalog.deletes_on_ack(id));
+        // After a rebuild, a queue is created before its topic gets its settings back.
+        let is_lost =
+            self.catalog.unclaimed_topic(name.as_str()).is_some_and(|topic| topic.config.is_unknown());
+        let has_own_topic = is_lost
+            || self.metadata.topic_id_of(name.as_str()).is_none_or(|id| self.catalog.deletes_on_ack(id));
         config.settings.set(keys::REFUSES_OVERFLOW, (has_own_topic && !is_other).then(|| true.to_string()));
         self.catalog.mark_policies(name, config);
         config.settings.set(keys::ID, Some(self.catalog.unique_number().to_string()));
@@ -133,10 +136,19 @@ impl GroupConfigs {
         for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
             config.settings.set(key, Some(value.to_owned()));
         }
+        if stored.is_protected() {
+            config.settings.inherit_protection(&stored.settings, keys::DELETION_PROTECTION);
+        }
         let permit = self.catalog.mark_allowed_policies(&queue.record, config)?;
-        let (old, new) = (&*queue.options, permit.cover(Options::stored(&config.settings)));
+        let (old, new) = (
+            &*queue.options,
+            Options {
+                has_protected_topic: queue.options.has_protected_topic,
+                ..Options::stored(&config.settings)
+            },
+        );
         self.check_bound_topic(queue, &new)?;
-        Box::pin(self.check_new_limits(ctx, queue, &new)).await?;
+        Box::pin(self.check_new_limits(ctx, queue, &new, permit)).await?;
         if old.filter != new.filter || old.delay_ms != new.delay_ms {
             self.wait_until_read(ctx, queue).await?;
         } else if stored.start_at.unwrap_or(StartAt::Earliest) != config.start_at.unwrap_or(StartAt::Earliest)

@@ -5,6 +5,7 @@ use std::{ops::Bound, sync::Arc};
 use tidemill_queue::{Length, Options, Overflow, keys};
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, exchange::Destination,
+    gate::Permit,
 };
 
 use super::GroupConfigs;
@@ -196,6 +197,7 @@ impl GroupConfigs {
         ctx: &RequestContext,
         queue: &Definition,
         new: &Options,
+        _: Permit,
     ) -> Result<(), RequestError> {
         let kept = |options: &Options| match options.on_overflow() {
             Some(Overflow::DropHead) if !options.dead_letters_overflow() => options.length_limit(),

@@ -3,11 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_queue::{Length, Options, Overflow, Row, deletions, keys, policy::strategy_deletion};
 use tidemill_routing::policy::VirtualHosts;
-use tidemill_types::{
-    ErrorCode, GroupName,
-    meta::{QueueChange, Rejection},
-    setting::is_lower,
-};
+use tidemill_types::{ErrorCode, GroupName, meta::Rejection, setting::is_lower};
 
 use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{
@@ -46,7 +42,7 @@ impl GroupConfigs {
             let Ok(queue) = self.catalog.stored_definition(name) else { return Ok(()) };
             let settings = with_policies(hosts, name, &queue.record.config.settings);
             let permit = self.catalog.permit_change_under(&queue.record, &settings, hosts)?;
-            match self.check_new_limits(ctx, &queue, &permit.cover(Options::stored(&settings))).await {
+            match self.check_new_limits(ctx, &queue, &Options::stored(&settings), permit).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(()),
                 checked => checked,
             }
@@ -117,10 +113,9 @@ impl GroupConfigs {
                         return Ok(());
                     }
                 };
-                let (id, version) = (queue.record.queue_id(), queue.record.version);
-                let change = QueueChange::Configure { name: name.clone(), id, version, settings };
+                let change = permit.configure_queue(&queue.record, settings);
                 let action = format!("apply policies to queue {name}");
-                match self.catalog.change_queue(ctx, &action, permit.cover(change)).await? {
+                match self.catalog.change_queue(ctx, &action, change).await? {
                     Ok(()) => break,
                     Err(Rejection::VersionMismatch { .. } | Rejection::NotFound { .. })
                         if attempts < ATTEMPTS => {}

@@ -80,9 +80,8 @@ impl Coordinator {
         let opening = activity.opening(&queue);
         let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
             let mut records = Vec::new();
-            for (id, start) in permit.cover(starts) {
-                records.extend(machine.store.retire(&name, id, false));
-                machine.open(&name, (id, start), opening, now);
+            for start in starts {
+                records.extend(machine.reopen(&name, start, opening, now, permit));
             }
             records.extend(machine.store.drain(&name));
             (Changes::of(records, name), ())

@@ -12,7 +12,7 @@ use tidemill_partition_log::StoredBatch;
 use tidemill_queue::{Admission, Now, Options, PartitionQueue, Record, Store, keys};
 use tidemill_record::Limits;
 use tidemill_types::{
-    GroupName, GroupRecord, Offset, PartitionId, Revision, SessionId, give_up::GIVE_UP_LEVEL,
+    GroupName, GroupRecord, Offset, PartitionId, Revision, SessionId, gate::Permit, give_up::GIVE_UP_LEVEL,
 };
 use tokio::sync::watch;
 
@@ -144,6 +144,20 @@ impl QueueMachine {
         }
         self.apply_pause(name);
         self.unchecked.insert(name.clone());
+    }
+
+    /// Forgets the messages of a partition, and opens it again at another start. Returns the records that store this.
+    pub(in crate::queues) fn reopen(
+        &mut self,
+        name: &GroupName,
+        (id, start): (PartitionId, u64),
+        opening: Opening,
+        now: Now,
+        _: Permit,
+    ) -> Vec<tidemill_queue::Record> {
+        let records = self.store.retire(name, id, false);
+        self.open(name, (id, start), opening, now);
+        records
     }
 
     /// Pauses or resumes the queue's state as the metadata says, and returns whether that is a change. Requests do not bring

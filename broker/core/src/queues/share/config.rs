@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
-use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, TopicName, Version};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, TopicName, Version, gate::Permit};
 
 use super::{ShareGroups, limit};
 use crate::{
@@ -118,6 +118,7 @@ impl ShareGroups {
         ctx: &RequestContext,
         group: &GroupName,
         unwanted: &[String],
+        _: Permit,
     ) -> Result<(), RequestError> {
         let queue = self.catalog.stored_definition(group)?;
         if has_fixed_topics(&queue.record.config) {

@@ -117,7 +117,7 @@ impl ShareGroups {
                 ));
             }
             let permit = self.metadata.permit_on_queue("delete the offsets of", group)?;
-            self.remove_share_topics(ctx, group, permit.cover(topics)).await?;
+            self.remove_share_topics(ctx, group, topics, permit).await?;
             self.forget_share_state(ctx, group).await;
             Ok(())
         })

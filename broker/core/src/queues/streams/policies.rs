@@ -1,7 +1,5 @@
 //! Gives streams the retention of their policies. As in RabbitMQ, a policy replaces the stream's own limit, even a lower one.
 
-use std::sync::Arc;
-
 use futures::future::BoxFuture;
 use tidemill_queue::Options;
 use tidemill_routing::policy::VirtualHosts;
@@ -38,13 +36,13 @@ pub(super) fn with_policy(mut config: TopicConfig, definition: &Settings) -> Top
 }
 
 impl Streams {
-    /// The new configuration of a stream under `hosts`, or else under the current policies. A manifest's topic has none.
+    /// The command that configures a stream for `hosts`, or else for the current policies. A manifest's topic has none.
     async fn plan(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
         hosts: Option<&VirtualHosts>,
-    ) -> Result<Option<(Arc<TopicRecord>, TopicConfig)>, RequestError> {
+    ) -> Result<Option<Command>, RequestError> {
         let Ok(topic) = self.catalog.stream(name) else { return Ok(None) };
         // They are read after the topic, so they are never older than those that it has.
         let current = self.catalog.virtual_hosts();
@@ -56,7 +54,7 @@ impl Streams {
         }
         let permit = self.admin.permit_change(ctx, &topic, &config).await?;
         self.admin.check_queues(ctx, &topic.name, Some(&topic), (1, &config)).await?;
-        Ok(Some((topic, permit.cover(config))))
+        Ok(Some(permit.alter_topic(&topic, None, Some(config))))
     }
 
     /// Fails if the policies in `hosts` would endanger the messages of a queue that reads the stream's topic.
@@ -106,14 +104,8 @@ impl Streams {
                 tracing::warn!(stream = %name, %error, "a policy is not applied to a protected stream");
                 Ok(None)
             };
-            while let Some((old, config)) = self.plan(ctx, name, None).await.or_else(unless_protected)? {
+            while let Some(command) = self.plan(ctx, name, None).await.or_else(unless_protected)? {
                 attempts += 1;
-                let command = Command::AlterTopic {
-                    topic: old.id,
-                    version: Some(old.version),
-                    partitions: None,
-                    config: Some(config),
-                };
                 let result = self
                     .metadata
                     .propose(ctx, &format!("apply the policies of stream {name}"), command)

@@ -21,6 +21,7 @@ use tidemill_meta_client::Session;
 use tidemill_queue::{GeneratedName, Options, Sharing};
 use tidemill_types::{
     GroupName, SessionId, Settings, Subcode,
+    gate::{Cause, Guard},
     meta::{QueueChange, Rejection},
 };
 
@@ -29,6 +30,7 @@ use crate::{
     access::RequestContext,
     deadline::Deadline,
     error::{RequestError, quoted},
+    metadata::gate,
     names::group_name,
     queues::{
         calls::requests::DeleteTemporary,
@@ -259,8 +261,10 @@ impl TemporaryQueues {
     async fn delete_record(&self, name: GroupName, id: u64) -> Result<(), RequestError> {
         let (ctx, action) =
             (RequestContext::system(Deadline::within(RECORD_TIMEOUT)), format!("delete queue {name}"));
+        // A temporary queue is never protected.
+        let change =
+            gate::permit(&action, &Guard::default(), Cause::Request)?.delete_queue(name, id, None, None);
         // A rejection means that the record is gone already.
-        let change = QueueChange::Delete { name, id, topic: None, version: None };
         self.catalog.change_queue(&ctx, &action, change).await.map(drop)
     }
 

@@ -97,7 +97,7 @@ fn a_cursor_outlasts_its_mirror_but_not_its_topic_its_promotion_or_its_records()
     let mut state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
     assert_eq!(stored(&state).unwrap(), stored(&c.state).unwrap());
     state.prepare_restore("s3://b/p", Vec::new());
-    c.ok(c.session(11), Command::DeleteTopic { topic: FIRST.topic });
+    c.ok(c.session(11), crate::permit().delete_topic(FIRST.topic));
     assert_eq!((stored(&state), stored(&c.state)), (None, None));
 
     let mut c = reverting();

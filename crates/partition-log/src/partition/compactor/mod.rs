@@ -263,9 +263,7 @@ impl<'a> Compactor<'a> {
         }
         ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
         let _running = RunningGuard(&ctx.compaction);
-        self.pass(&planner, permit.cover(Job { rewrite, clean, log_start }))
-            .await
-            .map(|()| Outcome::Compacted)
+        self.pass(&planner, Job { rewrite, clean, log_start }, permit).await.map(|()| Outcome::Compacted)
     }
 
     /// Describes the input to the planner. Ledgers after the first dirty one count as dirty without being read.

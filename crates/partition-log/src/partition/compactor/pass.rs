@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use tidemill_memory::Charge;
 use tidemill_record::BatchHeader;
 use tidemill_runtime::defaults::COMPACTION_KEYS_BYTES;
-use tidemill_types::{Cleanup, LedgerRecord, Offset};
+use tidemill_types::{Cleanup, LedgerRecord, Offset, gate::Permit};
 
 use super::{
     Compactor,
@@ -52,7 +52,7 @@ struct KeyIndex {
 }
 
 impl Compactor<'_> {
-    pub(super) async fn pass(&self, planner: &Planner, mut job: Job) -> Result<(), RewriteError> {
+    pub(super) async fn pass(&self, planner: &Planner, mut job: Job, _: Permit) -> Result<(), RewriteError> {
         let started = self.owner.ctx.clock.boottime();
         self.note_progress(0);
         let mut memory = self.key_memory();

@@ -4,7 +4,7 @@
 use std::{ops::Range, sync::Arc};
 
 use tidemill_record::{BatchError, BatchHeader, Compacted, compact::with_base_offset};
-use tidemill_types::{LedgerRecord, Offset, meta::MAX_BATCH};
+use tidemill_types::{LedgerRecord, Offset, gate::Permit, meta::MAX_BATCH};
 
 use super::{
     Compactor,
@@ -127,7 +127,7 @@ impl PartitionLog {
         self: &Arc<Self>,
         needed: Vec<Range<Offset>>,
         before: Offset,
-        _: tidemill_types::gate::Permit,
+        permit: Permit,
     ) -> Result<bool, FetchError> {
         if self.write_mode().is_mirror() {
             return Ok(false);
@@ -136,12 +136,12 @@ impl PartitionLog {
             // No new record will roll the last ledger, and only the ledgers before it can be rewritten.
             self.appender.request_ledger(before.min(self.high_watermark()));
         }
-        Ok(Box::pin(self.compactor().retain(&Offsets::new(needed), before)).await?)
+        Ok(Box::pin(self.compactor().retain(&Offsets::new(needed), before, permit)).await?)
     }
 }
 
 impl Compactor<'_> {
-    async fn retain(&self, needed: &Offsets, before: Offset) -> Result<bool, RewriteError> {
+    async fn retain(&self, needed: &Offsets, before: Offset, permit: Permit) -> Result<bool, RewriteError> {
         if self.appender.config().cleanup.policy.compacts() {
             return Ok(false);
         }
@@ -158,7 +158,7 @@ impl Compactor<'_> {
         let Some(rewrite) = planner.front(&input) else { return Ok(false) };
         let _lock = self.owner.ctx.chain_locks.lock(self.owner.log_id()).await;
         let Ok(_permit) = self.owner.ctx.compactions.acquire().await else { return Ok(false) };
-        self.keep_only(&rewrite, needed, is_full).await?;
+        self.keep_only(&rewrite, needed, is_full, permit).await?;
         tracing::info!(partition = %self.owner.id, ledgers = input.len(), "deleted acknowledged records");
         Ok(true)
     }
@@ -184,6 +184,7 @@ impl Compactor<'_> {
         rewrite: &Rewrite,
         needed: &Offsets,
         in_headroom: bool,
+        _: Permit,
     ) -> Result<(), RewriteError> {
         let mut output =
             Output::new(self.owner, self.appender, rewrite.offsets.clone()).essential(in_headroom);

@@ -136,8 +136,8 @@ impl PartitionLog {
         if self.write_mode().is_mirror() || self.appender.config().cleanup.policy.compacts() {
             return Ok(false);
         }
-        let unneeded = permit.cover(Offsets::new(needed).complement(self.log_start()..before));
-        Ok(Box::pin(eraser.check_unneeded(&unneeded)).await?)
+        let unneeded = Offsets::new(needed).complement(self.log_start()..before);
+        Ok(Box::pin(eraser.check_unneeded(&unneeded, permit)).await?)
     }
 }
 
@@ -258,7 +258,7 @@ impl<'a> Eraser<'a> {
     }
 
     /// Returns whether some of the `unneeded` records may still be stored.
-    async fn check_unneeded(&self, unneeded: &Offsets) -> Result<bool, RewriteError> {
+    async fn check_unneeded(&self, unneeded: &Offsets, _: Permit) -> Result<bool, RewriteError> {
         let Some(now_ms) = self.log.owner.ctx.meta.quorum_time_ms() else { return Ok(true) };
         let stored = self.with_progress(|p| {
             p.reported_ms = now_ms;

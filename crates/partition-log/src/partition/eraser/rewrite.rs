@@ -53,9 +53,7 @@ impl Eraser<'_> {
         let mut input = planner.replaceable();
         input.retain(|(_, base)| *base < to);
         let Some(rewrite) = planner.front(&input) else { return Ok(Offset(0)) };
-        log.compactor()
-            .keep_only(&rewrite, &permit.cover(dead.complement(rewrite.offsets.clone())), false)
-            .await?;
+        log.compactor().keep_only(&rewrite, &dead.complement(rewrite.offsets.clone()), false, permit).await?;
         tracing::info!(partition = %log.owner.id, ledgers = rewrite.input.len(), "erased deleted records from ledgers");
         Ok(rewrite.offsets.end)
     }

@@ -6,7 +6,7 @@ use tidemill_ledger::MetaError;
 use tidemill_types::{
     Offset,
     gate::Permit,
-    meta::{Command, PartitionView, Reply},
+    meta::{PartitionView, Reply},
 };
 use tokio::time::timeout;
 
@@ -90,15 +90,15 @@ impl Retention<'_> {
         &self,
         to: Offset,
         protection: Protection,
-        _: Permit,
+        permit: Permit,
     ) -> Result<Offset, FetchError> {
         self.appender.check_readable()?;
         let to = to.min(self.appender.last_stable_offset()).min(self.limit().await?);
         if to > self.chain.log_start() {
             let (partition, epoch) = (self.owner.id, self.owner.epoch);
             let command = match protection {
-                Protection::Ignored => Command::AdvanceLogStart { partition, epoch, to },
-                Protection::Enforced => Command::DeleteRecords { partition, epoch, to },
+                Protection::Ignored => permit.advance_log_start(partition, epoch, to),
+                Protection::Enforced => permit.delete_records(partition, epoch, to),
             };
             match self.owner.ctx.meta.propose(command).await {
                 Ok(Ok(Reply::Partition(p))) => self.chain.update(&p),

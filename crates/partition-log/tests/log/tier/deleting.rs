@@ -55,7 +55,7 @@ async fn pulsar_13526_a_deletion_that_fails_is_not_forgotten() {
     let t = Tiered::new();
     let (b, log) = offloaded(&t).await;
     log.abandon();
-    b.meta.send(Command::DeleteTopic { topic: t.cluster.partition.topic }).unwrap();
+    b.meta.send(crate::permit().delete_topic(t.cluster.partition.topic)).unwrap();
     let left = b.ctx.tier.leftover().await.unwrap();
     assert!(left.objects == 3 && left.bytes > 0, "{left:?}");
     for faults in [

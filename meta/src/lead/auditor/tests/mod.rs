@@ -14,6 +14,7 @@ use tidemill_proto::meta::CapacityReport;
 use tidemill_types::{
     BookieState, EntryId, EntryRange, LedgerId, LedgerState, MemberId, MemberRole, PartitionId, TopicId,
     Version,
+    gate::{Cause, Guard},
     meta::{Command, CreateLedger, EnsembleChange, RepairOutcome, Reply},
 };
 use uuid::Uuid;
@@ -411,7 +412,7 @@ fn a_deleted_ledger_is_not_divergent() {
     let table = c.pass(&mut m, s(0)).table;
     m.found(Finding::Compared { record: Box::new(c.record(l)), compared: third_differs() }, &table, s(1));
     assert_eq!(c.pass(&mut m, s(2)).report.divergent, 1);
-    c.broker(Command::DeleteTopic { topic: P.topic });
+    c.broker(Guard::default().permit(Cause::Request).unwrap().delete_topic(P.topic));
     assert_eq!(c.pass(&mut m, s(3)).report.divergent, 0);
 }
 

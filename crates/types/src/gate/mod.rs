@@ -3,6 +3,8 @@
 //! An operation that destroys records takes a [`Permit`], and only a [`Guard`] issues one. The quorum repeats the checks that it can
 //! make, because its rules must not differ between releases.
 
+mod commands;
+
 use crate::{TopicConfig, protection::Protector, setting::Deletion};
 
 /// Why records are to be deleted.
@@ -53,7 +55,7 @@ impl Cause {
     #[must_use]
     pub const fn stopped_by(self) -> StoppedBy {
         match self {
-            Self::Request | Self::Change => StoppedBy::Protection,
+            Self::Request | Self::Change | Self::UnroutedDeadLetter => StoppedBy::Protection,
             Self::Retention
             | Self::Compaction
             | Self::Expiry
@@ -61,7 +63,7 @@ impl Cause {
             | Self::DeliveryLimit
             | Self::Acknowledgement
             | Self::Sweep => StoppedBy::Hold,
-            Self::Reinstatement | Self::Source | Self::UnroutedDeadLetter | Self::Merge => StoppedBy::Nothing,
+            Self::Reinstatement | Self::Source | Self::Merge => StoppedBy::Nothing,
         }
     }
 }
@@ -98,7 +100,7 @@ impl Guard {
         Self { protector, is_held: false }
     }
 
-    /// The guard for the causes that follow from settings. Protection stops none of them.
+    /// The guard for the limits in the settings. Protection stops none of them.
     #[must_use]
     pub const fn of_settings(is_held: bool) -> Self {
         Self { protector: None, is_held }
@@ -146,11 +148,6 @@ impl Permit {
     #[must_use]
     pub const fn passed_ms(self) -> Option<i64> {
         self.passed_ms
-    }
-
-    /// Returns `deletion`, which is a command or a limit. Those are plain data, and so cannot take a permit themselves.
-    pub const fn cover<T>(self, deletion: T) -> T {
-        deletion
     }
 }
 
