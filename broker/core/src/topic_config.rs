@@ -61,10 +61,9 @@ pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<
     let positive = |v: Option<i64>| v.and_then(|v| u64::try_from(v).ok());
     let default_ms = config.default_retention_ms(broker.retention_ms);
     // Clients need a floor that is in effect to predict what a change deletes.
-    let is_shown = |key: &str| {
-        !topic_settings::is_annotation(key)
-            || (key == RETENTION_FLOOR_KEY && default_ms > broker.retention_ms)
-    };
+    let has_floor = config.retention_ms.is_none() && default_ms > broker.retention_ms;
+    let is_shown =
+        |key: &str| !topic_settings::is_annotation(key) || (has_floor && key == RETENTION_FLOOR_KEY);
     let settings = config.settings.iter().filter(|(key, _)| is_shown(key));
     [
         ("copies", config.replication.copies.to_string()),
