@@ -18,6 +18,7 @@ mod operations;
 mod partition;
 mod pressure;
 mod rules;
+mod transform;
 mod types;
 
 pub use connections::Connection;
@@ -28,6 +29,7 @@ pub use operations::Init;
 pub use partition::{AbortedRanges, OpenTransaction, PartitionTransactions, Visibility};
 pub use pressure::{MIN_IDLE_MS, Pressure};
 pub use rules::Rules;
+pub use transform::{Continuation, Finished};
 pub use types::{
     AbortReason, Decision, Flow, Isolation, LAST_EPOCH, Marker, Now, Participant, Producer,
     TransactionOutcome, TransactionState, TransactionalId,

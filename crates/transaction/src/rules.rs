@@ -17,5 +17,7 @@ tidemill_types::safety_rules! {
         pub repeated_markers_are_ignored: bool = true,
         /// T10: in the explicit flow, a transaction is not ended through an older connection than the one that began it.
         pub replaced_connections_end_nothing: bool = true,
+        /// T12: a transform writes only the outputs of the inputs from the group's stable offset on.
+        pub outputs_continue_the_commit: bool = true,
     }
 }

@@ -134,6 +134,12 @@ pub struct ConsumeStreamStart {
     pub give_up_after_ms: Option<u64>,
     /// Instead of that time: the failure at which it is.
     pub max_attempts: Option<u32>,
+    /// With `resumption`: the updates have outputs, which are committed in a transaction with their progress.
+    pub transform: bool,
+    /// With `until_end`: each partition ends before its first record from this time on, in milliseconds since the Unix epoch.
+    pub until_ms: Option<i64>,
+    /// Without a group or an end: set [`Delivered::caught_up`] once the present records are delivered.
+    pub report_caught_up: bool,
 }
 
 /// What a client keeps from one stream to the next.
@@ -188,6 +194,12 @@ pub struct PartitionUpdate {
     pub action: Option<PartitionAction>,
     /// The calls that have failed for one record since the previous update.
     pub failed: Option<FailedRecord>,
+    /// For a transform: all outputs of the records that `processed` newly covers.
+    pub outputs: Vec<OutputList>,
+    /// Those of the same records that it gives up, in offset order.
+    pub dead_letters: Vec<DeadLetter>,
+    /// The client has dropped its records, and continues at this offset. It replaces `processed`.
+    pub seek: Option<Offset>,
 }
 
 /// A record for which the handler fails.
@@ -229,7 +241,7 @@ pub struct Delivered {
     pub lost: Vec<u64>,
     /// As [`Consumed::failures`].
     pub failures: Vec<(String, u32, RequestError)>,
-    /// Only in the first response: the stream can be resumed. Only such a stream has the fields after this one.
+    /// Only in the first response: the stream can be resumed. Only such a stream has the next four fields.
     pub resumable: bool,
     /// The token for the next stream; empty if it is unchanged.
     pub resume_token: Bytes,
@@ -239,6 +251,14 @@ pub struct Delivered {
     pub released: Vec<u64>,
     /// The exhausted records, as assignment and offset.
     pub retry: Vec<(u64, Offset)>,
+    /// Set in the first response of every stream.
+    pub is_first: bool,
+    /// The assignments in `lost` whose partitions restart on this stream, each with the reason.
+    pub loss_reasons: Vec<(u64, String)>,
+    /// What a transform has committed since the previous response.
+    pub written: CommittedOutputs,
+    /// This response and the earlier ones have all records that existed when the stream started.
+    pub caught_up: bool,
 }
 
 /// One period in which a stream reads a partition.
@@ -258,6 +278,8 @@ pub struct PartitionAssignment {
     pub recreated: bool,
     /// Identifies the coordinator's grant to the next stream; empty unless this one can be resumed.
     pub grant: Bytes,
+    /// Set if the partition restarts because of an output.
+    pub refused: Option<RefusedOutput>,
 }
 
 /// Consecutive offsets of one assignment. It has batches, records or neither.
@@ -283,6 +305,8 @@ pub struct PartitionDelivery {
     pub dead_letter: bool,
     /// Those of its records that a redrive has appended.
     pub redriven: Vec<RedrivenRecord>,
+    /// For a transform, with `dead_letter`: the letter that the client returns in the update that passes the record.
+    pub pending_letter: Option<DeadLetter>,
 }
 
 /// How a redriven record was first published.

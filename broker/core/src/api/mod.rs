@@ -33,6 +33,7 @@ mod statistics;
 mod stream;
 pub mod subjects;
 mod transactions;
+mod transform;
 mod usage;
 mod users;
 
@@ -47,5 +48,6 @@ pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
     existing::*, fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*,
     mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, progress::*, publisher::*,
-    queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, usage::*, users::*,
+    queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*, usage::*,
+    users::*,
 };

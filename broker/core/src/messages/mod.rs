@@ -24,7 +24,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub use self::consume::DeadLetterWriter;
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
-    publish::{AtomicProducers, Checksums, Gates},
+    consume::TRANSFORM_TIMEOUT,
+    publish::{ATOMIC_TIMEOUT, Checksums, Gates, ProducerPool},
     submission::Submission,
 };
 use crate::{
@@ -49,7 +50,9 @@ pub struct Messages {
     senders: Mutex<HashMap<PartitionId, mpsc::UnboundedSender<Arc<Submission>>>>,
     /// Selects the partition for records without a key.
     turn: AtomicU32,
-    atomic: AtomicProducers,
+    /// Separate pools, so that transforms whose outputs are unavailable cannot block atomic requests.
+    atomic: Arc<ProducerPool>,
+    transforms: Arc<ProducerPool>,
     checksums: Checksums,
     gates: Gates,
     /// The tasks of [`Self::consume_stream`], and the signal for them to hand their partitions over.
@@ -72,7 +75,8 @@ impl Messages {
             consume_budget: node.pools().consuming.clone(),
             senders: Mutex::default(),
             turn: AtomicU32::new(0),
-            atomic: AtomicProducers::default(),
+            atomic: ProducerPool::new("", ATOMIC_TIMEOUT),
+            transforms: ProducerPool::new("transform-", TRANSFORM_TIMEOUT),
             checksums: Checksums::default(),
             gates: Gates::default(),
             streams: TaskTracker::new(),

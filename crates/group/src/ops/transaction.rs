@@ -118,6 +118,9 @@ impl Coordinator {
             offset.order = state.offsets.get(&partition).map(|old| old.order).unwrap_or_default();
             effects.records.push(Record::offset(name, partition, Some(&offset)));
             state.offsets.insert(partition, offset);
+            if state.notes.contains_key(&partition) && state.edit_note(partition, |_| {}) {
+                effects.records.push(Record::note(name, partition, state));
+            }
         }
         // Last, so that a marker whose records are cut off is applied again.
         effects.records.push(Record::staged(name, producer_id, None));

@@ -13,6 +13,8 @@ use crate::{error::RequestError, messages::Messages, metadata::Metadata};
 
 /// A partition is reported after it has failed for this long, and again at this interval. A failover takes less.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
+/// The first report of a transaction that a stream waits for. Those of a producer that commits continuously end sooner.
+const REPORT_WAIT_AFTER: Duration = Duration::from_secs(1);
 /// The most reports in one response.
 const MAX_REPORTS: usize = 100;
 
@@ -39,6 +41,21 @@ impl Failures {
         failed: Vec<(PartitionId, RequestError)>,
         now: Instant,
     ) {
+        self.fetched_or_waits(wanted, failed, Vec::new(), now);
+    }
+
+    /// Like [`Self::fetched`], if the stream `waits` for transactions in some of the partitions.
+    pub(super) fn fetched_or_waits(
+        &mut self,
+        wanted: &[Wanted],
+        mut failed: Vec<(PartitionId, RequestError)>,
+        waits: Vec<(PartitionId, RequestError)>,
+        now: Instant,
+    ) {
+        for (id, _) in &waits {
+            self.due.entry(*id).or_insert(now + REPORT_WAIT_AFTER);
+        }
+        failed.extend(waits);
         if !self.due.is_empty() {
             let mut read: BTreeSet<PartitionId> = wanted.iter().map(|(id, ..)| *id).collect();
             for (id, _) in &failed {

@@ -71,6 +71,8 @@ pub(super) struct Fetched {
     pub(super) failed: Vec<(PartitionId, RequestError)>,
     /// Partitions that had more records than the fetch has taken.
     pub(super) behind: BTreeSet<PartitionId>,
+    /// Partitions that have returned nothing because of an open transaction, each with its first offset.
+    pub(super) hidden: Vec<(PartitionId, Offset)>,
 }
 
 /// # Errors
@@ -186,6 +188,9 @@ async fn read(
         };
         if found.error.is_none() && found.next_offset < end {
             fetched.behind.insert(*id);
+        }
+        if found.error.is_none() && end <= *from && end < found.high_watermark {
+            fetched.hidden.push((*id, end));
         }
         let FetchedPartition { error, batches, next_offset, gap, log_start, .. } = found;
         let chunk = |end, gap| Chunk::new(*id, topic.clone(), *from, end, gap);

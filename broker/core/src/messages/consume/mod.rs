@@ -23,6 +23,7 @@ use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
 use tokio::sync::{mpsc, oneshot};
 
 pub use self::stream::DeadLetterWriter;
+pub(super) use self::stream::TRANSFORM_TIMEOUT;
 use self::{
     member::{Member, MemberLink},
     options::Options,

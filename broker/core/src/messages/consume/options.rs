@@ -53,6 +53,8 @@ pub(super) struct Options {
     pub(super) revoke_timeout: Duration,
     /// `None` without a group.
     pub(super) join: Option<Join>,
+    /// The stream commits only in transactions, together with its client's outputs.
+    pub(super) transforms: bool,
 }
 
 impl Options {
@@ -96,6 +98,7 @@ impl Options {
             max_uncommitted_records: r.max_uncommitted_records.map(|records| records as usize),
             revoke_timeout,
             join,
+            transforms: false,
         })
     }
 

@@ -48,6 +48,8 @@ pub(super) async fn find(
         open.into_iter().zip(messages.reads.partition_offsets_with(&ctx, &queries, options.isolation).await)
     {
         match offset {
+            // A transform commits its starts in its first transaction, because a late commit here could undo a later one.
+            Ok(offset) if options.transforms => found.push((grant, offset)),
             Ok(offset) if start_at == StartAt::Earliest || assignment.is_none() => {
                 found.push((grant, offset));
             }

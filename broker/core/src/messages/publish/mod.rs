@@ -5,7 +5,9 @@ mod duplicates;
 mod earlier;
 mod fingerprint;
 mod gate;
+mod outputs;
 mod pipelined;
+mod producers;
 mod recent;
 mod runs;
 mod sender;
@@ -43,7 +45,13 @@ use crate::{
     routing::{leaves_doubt, with_retry_deadline},
 };
 
-pub(super) use self::{atomic::AtomicProducers, earlier::Checksums, gate::Gates};
+pub(super) use self::{
+    atomic::ATOMIC_TIMEOUT,
+    earlier::Checksums,
+    gate::Gates,
+    outputs::{AcceptedOutputs, OutputBatches},
+    producers::ProducerPool,
+};
 pub(crate) use self::{duplicates::cannot_compare, fingerprint::earlier_fingerprint};
 pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 

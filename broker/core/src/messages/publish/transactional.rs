@@ -31,9 +31,9 @@ use crate::{
 };
 
 /// Partitions that one request writes to at the same time.
-const CONCURRENT_PARTITIONS: usize = 64;
+pub(super) const CONCURRENT_PARTITIONS: usize = 64;
 /// Longer than an owner waits for memory or a takeover by default, so that its own error arrives.
-const ATTEMPT: Duration = Duration::from_secs(10);
+pub(super) const ATTEMPT: Duration = Duration::from_secs(10);
 /// How long a failed request tries to abort its transaction.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -2,12 +2,13 @@
 //!
 //! The broker reads the record itself, because the headers that name its origin count only if a broker has written them.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_queue::{Pending, Reason};
 use tidemill_record::{HEADER_BYTES, partition_for_key};
-use tidemill_types::{ErrorCode, GroupName};
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
 use tokio::time::Instant;
 
 use super::Sends;
@@ -18,6 +19,7 @@ use crate::{
     deadline::Deadline,
     error::{RequestError, quoted},
     fetch::original_of,
+    memory::Charge,
     messages::DeadLetterWriter,
     metadata::Topic,
     metrics::usage::content_bytes,
@@ -34,6 +36,15 @@ use crate::{
 /// How long the response waits for the group's coordinator to count a dead letter.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A dead letter that is not written yet.
+struct CopiedRecord {
+    group: GroupName,
+    target: Topic,
+    letter: Record,
+    /// The memory of the record that was read.
+    charge: Arc<Charge>,
+}
+
 impl Sends {
     /// Writes the dead letter of a record, and returns true once it is durable. Returns false if the record no longer exists.
     /// It commits nothing, and a repetition writes another copy with the same message ID.
@@ -47,45 +58,11 @@ impl Sends {
         request: &'a DeadLetterRequest,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
-            let (name, index, offset) = (&request.record.0, request.record.1, request.record.2);
-            authorize(ctx, Permission::Read, Resource::Group(&request.group))?;
-            authorize(ctx, Permission::Read, Resource::Topic(name))?;
-            authorize(ctx, Permission::Write, Resource::Topic(&request.dead_letter_topic))?;
-            let group = group_name(&request.group)?;
-            if offset.0 < 0 {
-                return Err(RequestError::invalid("record.offset", offset, "0 or more"));
-            }
-            if request.dead_letter_topic == *name {
-                return Err(RequestError::invalid(
-                    "dead_letter_topic",
-                    quoted(name),
-                    "another topic than the record's",
-                ));
-            }
-            let limited = &with_retry_deadline(ctx);
-            let target =
-                self.messages.named_topic(limited, "dead_letter_topic", &request.dead_letter_topic).await?;
-            self.messages.named_topic(limited, "record.topic", name).await?;
-            let source = self.messages.topic_with(limited, name, Some(index)).await.map_err(name_position)?;
-            // A redrive would return the record to the queue that its dead letter names.
-            if self.catalog.definition(&group).is_ok() {
-                return Err(RequestError::invalid_because("group", "it is a queue", "a consumer group"));
-            }
-            self.messages.check_group_exists(limited, &group).await?;
-
-            let partition = source.partition(index)?;
-            let found = self.messages.read_record(limited, &group, &source, partition, offset).await;
-            let Some((mut record, provenance, _charge)) = found.map_err(name_position)? else {
+            let Some(CopiedRecord { group, target, letter, charge: _charge }) =
+                self.copy_record(ctx, request).await?
+            else {
                 return Ok(false);
             };
-            headers::escape_client_copies(&mut record.headers, provenance);
-            let origin =
-                Origin { cluster: self.node.cluster_id(), queue: group.as_str(), topic: name, partition };
-            let letter = letter(&record, request, &origin);
-            // A broker's own records are exempt from schemas, but this one is a client's choice.
-            if target.schemas.is_some() {
-                self.check_copy_schema(limited, &target, &letter, Instant::now()).await?;
-            }
             // The record takes its turn as if the client had sent it, or parallel requests would all pass before one is counted.
             let bytes = content_bytes(letter.key.as_deref(), letter.value.as_deref(), &letter.headers);
             ctx.principal.await_turn(&[(Quota::BytesIn, bytes)], Patience::Until(ctx.deadline)).await?;
@@ -93,11 +70,60 @@ impl Sends {
                 // A request with one record fails as a whole if that record does.
                 self.messages.publish_with(ctx, &target.name, vec![letter], LengthCheck::Needed).await?;
             } else {
-                self.write_large_letter(limited, &target, &letter, index).await?;
+                self.write_large_letter(&with_retry_deadline(ctx), &target, &letter, request.record.1)
+                    .await?;
             }
             self.count_dead_letter(ctx, &group, &target.name).await;
             Ok(true)
         })
+    }
+
+    /// Authorizes a request and builds its letter. Returns `None` if the record no longer exists.
+    async fn copy_record(
+        &self,
+        ctx: &RequestContext,
+        request: &DeadLetterRequest,
+    ) -> Result<Option<CopiedRecord>, RequestError> {
+        let (name, index, offset) = (&request.record.0, request.record.1, request.record.2);
+        authorize(ctx, Permission::Read, Resource::Group(&request.group))?;
+        authorize(ctx, Permission::Read, Resource::Topic(name))?;
+        authorize(ctx, Permission::Write, Resource::Topic(&request.dead_letter_topic))?;
+        let group = group_name(&request.group)?;
+        if offset.0 < 0 {
+            return Err(RequestError::invalid("record.offset", offset, "0 or more"));
+        }
+        if request.dead_letter_topic == *name {
+            return Err(RequestError::invalid(
+                "dead_letter_topic",
+                quoted(name),
+                "another topic than the record's",
+            ));
+        }
+        let limited = &with_retry_deadline(ctx);
+        let target =
+            self.messages.named_topic(limited, "dead_letter_topic", &request.dead_letter_topic).await?;
+        self.messages.named_topic(limited, "record.topic", name).await?;
+        let source = self.messages.topic_with(limited, name, Some(index)).await.map_err(name_position)?;
+        // A redrive would return the record to the queue that its dead letter names.
+        if self.catalog.definition(&group).is_ok() {
+            return Err(RequestError::invalid_because("group", "it is a queue", "a consumer group"));
+        }
+        self.messages.check_group_exists(limited, &group).await?;
+
+        let partition = source.partition(index)?;
+        let found = self.messages.read_record(limited, &group, &source, partition, offset).await;
+        let Some((mut record, provenance, charge)) = found.map_err(name_position)? else {
+            return Ok(None);
+        };
+        headers::escape_client_copies(&mut record.headers, provenance);
+        let origin =
+            Origin { cluster: self.node.cluster_id(), queue: group.as_str(), topic: name, partition };
+        let letter = letter(&record, request, &origin);
+        // A broker's own records are exempt from schemas, but this one is a client's choice.
+        if target.schemas.is_some() {
+            self.check_copy_schema(limited, &target, &letter, Instant::now()).await?;
+        }
+        Ok(Some(CopiedRecord { group, target, letter, charge }))
     }
 
     /// Writes a letter as a queue does, so that the topic's `max.message.bytes` does not apply.
@@ -173,6 +199,32 @@ impl DeadLetterWriter for Sends {
         request: &'a DeadLetterRequest,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         self.publish_dead_letter(ctx, request)
+    }
+
+    fn build<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: &'a DeadLetterRequest,
+    ) -> BoxFuture<'a, Result<Option<Record>, RequestError>> {
+        Box::pin(async move { Ok(self.copy_record(ctx, request).await?.map(|copied| copied.letter)) })
+    }
+
+    fn write_large<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        partition: PartitionId,
+        batch: Bytes,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(self.write_move(ctx, partition, self.move_terms(partition, true), batch))
+    }
+
+    fn count<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        topic: &'a str,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(self.count_dead_letter(ctx, group, topic))
     }
 }
 

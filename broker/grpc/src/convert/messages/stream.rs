@@ -1,10 +1,13 @@
 //! Requests and responses of `ConsumeStream`.
 
+use std::sync::Arc;
+
 use tidemill_broker_core::{
     RequestError,
     api::{
-        ConsumeProgress, ConsumeStreamStart, Delivered, FailedRecord, PartitionAction, PartitionAssignment,
-        PartitionDelivery, PartitionUpdate, RedrivenRecord, ResumedAssignment, Resumption,
+        ConsumeProgress, ConsumeStreamStart, DeadLetter, Delivered, FailedRecord, OutputList,
+        PartitionAction, PartitionAssignment, PartitionDelivery, PartitionUpdate, RedrivenRecord,
+        RefusedOutput, ResumedAssignment, Resumption,
     },
 };
 use tidemill_proto::v1;
@@ -12,7 +15,7 @@ use tidemill_record::Compression;
 use tidemill_types::Offset;
 
 use super::{consume_request, failures, positions};
-use crate::convert::{fetch, optional, record};
+use crate::convert::{error, fetch, optional, record};
 
 /// `given` is the field of a stream's first request.
 pub(crate) fn start(given: Option<v1::ConsumeStreamStart>) -> Result<ConsumeStreamStart, RequestError> {
@@ -31,6 +34,9 @@ pub(crate) fn start(given: Option<v1::ConsumeStreamStart>) -> Result<ConsumeStre
         dead_letter_topic: optional(start.dead_letter_topic),
         give_up_after_ms: optional(start.give_up_after_ms),
         max_attempts: optional(start.max_attempts),
+        transform: start.transform,
+        until_ms: start.until_ms,
+        report_caught_up: start.report_caught_up,
     })
 }
 
@@ -80,7 +86,32 @@ fn update(i: usize, given: v1::PartitionUpdate) -> Result<PartitionUpdate, Reque
             calls: f.calls,
             exhausted: f.exhausted,
         }),
+        outputs: given.outputs.into_iter().map(outputs).collect(),
+        dead_letters: given.dead_letters.into_iter().map(letter).collect(),
+        seek: given.seek.map(Offset),
     })
+}
+
+fn outputs(list: v1::OutputList) -> OutputList {
+    OutputList {
+        topic: list.topic,
+        bytes: list.records.len(),
+        records: Arc::new(record::RecordList(list.records)),
+        sources: list.sources.into_iter().map(Offset).collect(),
+    }
+}
+
+fn letter(v1::DeadLetter { offset, attempts, rejected, error }: v1::DeadLetter) -> DeadLetter {
+    DeadLetter { offset: Offset(offset), attempts, rejected, error }
+}
+
+fn pending_letter(DeadLetter { offset, attempts, rejected, error }: DeadLetter) -> v1::DeadLetter {
+    v1::DeadLetter { offset: offset.0, attempts, rejected, error }
+}
+
+fn refused(refused: &RefusedOutput) -> v1::RefusedOutput {
+    let (offset, attempt) = (refused.offset.0, refused.attempt);
+    v1::RefusedOutput { offset, error: Some(error::item(&refused.error)), attempt }
 }
 
 pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
@@ -104,7 +135,15 @@ pub(crate) fn delivered(d: Delivered) -> v1::ConsumeStreamResponse {
         released: d.released,
         verdicts: d.retry.into_iter().map(verdict).collect(),
         gives_up: d.resumable,
-        ..Default::default()
+        supports_modes: d.is_first,
+        loss_reasons: d
+            .loss_reasons
+            .into_iter()
+            .map(|(assignment, reason)| v1::LossReason { assignment, reason })
+            .collect(),
+        committed_outputs: d.written.outputs,
+        committed_dead_letters: d.written.dead_letters,
+        caught_up: d.caught_up,
     }
 }
 
@@ -117,7 +156,7 @@ fn assignment(a: PartitionAssignment) -> v1::PartitionAssignment {
         end: a.end.map(|end| end.0),
         recreated: a.recreated,
         grant: a.grant.into(),
-        refused: None,
+        refused: a.refused.as_ref().map(refused),
     }
 }
 
@@ -133,7 +172,7 @@ fn delivery(d: PartitionDelivery) -> v1::PartitionDelivery {
         isolated: d.isolated,
         dead_letter: d.dead_letter,
         redriven: d.redriven.into_iter().map(redriven).collect(),
-        pending_letter: None,
+        pending_letter: d.pending_letter.map(pending_letter),
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod assignments;
 mod options;
+mod outputs;
 mod resumption;
 mod schedule;
 mod slot;
@@ -11,11 +12,13 @@ mod task;
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+pub(in crate::messages) use self::outputs::TRANSFORM_TIMEOUT;
 use self::{options::StreamOptions, resumption::Resumed, task::StreamTask};
 use super::{
     START_WAIT, demand,
@@ -23,7 +26,7 @@ use super::{
 };
 use crate::{
     access::RequestContext,
-    api::{ConsumeProgress, ConsumeStreamStart, DeadLetterRequest, Delivered},
+    api::{CommittedOutputs, ConsumeProgress, ConsumeStreamStart, DeadLetterRequest, Delivered, Record},
     deadline::Deadline,
     error::RequestError,
     messages::{Messages, commit::commit_once, token::Token},
@@ -36,6 +39,8 @@ const CLOSE_COMMIT: Duration = Duration::from_secs(10);
 const ERROR_COMMIT: Duration = Duration::from_millis(1_500);
 /// How long a broker that stops waits for its streams. It covers the client's releases, the last commit and leaving the group.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stream that has closed waits for its front to take the counts of its last outputs.
+const LAST_RESPONSE: Duration = Duration::from_secs(1);
 
 type Requests = BoxStream<'static, Result<ConsumeProgress, RequestError>>;
 type Responses = BoxStream<'static, Result<Delivered, RequestError>>;
@@ -72,6 +77,29 @@ pub trait DeadLetterWriter: Send + Sync {
         ctx: &'a RequestContext,
         request: &'a DeadLetterRequest,
     ) -> BoxFuture<'a, Result<bool, RequestError>>;
+
+    /// Like [`Self::write`], but returns the letter, which the caller writes as the broker's own record.
+    fn build<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: &'a DeadLetterRequest,
+    ) -> BoxFuture<'a, Result<Option<Record>, RequestError>>;
+
+    /// Makes one attempt to write a batch that exceeds its topic's limit.
+    fn write_large<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        partition: PartitionId,
+        batch: Bytes,
+    ) -> BoxFuture<'a, Result<(), RequestError>>;
+
+    /// Counts a letter from [`Self::build`] for its group's metrics.
+    fn count<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        topic: &'a str,
+    ) -> BoxFuture<'a, ()>;
 }
 
 impl Messages {
@@ -90,7 +118,7 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Responses, RequestError>> {
         Box::pin(async move {
             let (options, resumed) = StreamOptions::new(self, &with_retry_deadline(ctx), start).await?;
-            let first = Delivered { resumable: options.is_resumable, ..Delivered::default() };
+            let first = Delivered { resumable: options.is_resumable, is_first: true, ..Delivered::default() };
             let (asking, demands) = mpsc::channel(1);
             let (started, has_started) = oneshot::channel();
             let connection = Connection { requests, demands };
@@ -117,7 +145,7 @@ async fn run(
     messages: Arc<Messages>,
     ctx: RequestContext,
     terms: Terms,
-    connection: Connection,
+    mut connection: Connection,
     started: oneshot::Sender<()>,
 ) -> Result<(), RequestError> {
     let (deadline, ctx) = (ctx.deadline, ctx.with_deadline(Deadline::NONE));
@@ -132,9 +160,11 @@ async fn run(
             () = deadline.wait() => End::Failed(RequestError::deadline()),
             error = ctx.principal.ended() => End::Failed(error),
             error = &mut membership => End::Failed(error),
-            end = task.run(connection, assignments) => end.unwrap_or_else(End::Failed),
+            end = task.run(&mut connection, assignments) => end.unwrap_or_else(End::Failed),
         };
-        let (last, hold, is_busy) = (task.last_commit(), task.hold(&end), task.is_busy());
+        let (mut outputs, hold, is_busy) = (task.last_outputs(), task.hold(&end), task.is_busy());
+        let last = if outputs.is_some() { None } else { task.last_commit() };
+        let demand = task.take_demand();
         let end = match end {
             End::Closed => Ok(()),
             End::Disconnected => Err(demand::closed()),
@@ -148,11 +178,16 @@ async fn run(
             membership.await;
             std::future::pending::<Result<(), RequestError>>().await
         };
+        let commit = match &mut outputs {
+            Some(outputs) => outputs.commit(patience).boxed(),
+            None => commit_last(&messages, &ctx, last, patience).boxed(),
+        };
         let committed = tokio::select! {
             biased;
-            committed = Box::pin(commit_last(&messages, &ctx, last, patience)) => committed,
+            committed = commit => committed,
             never = heartbeats => never,
         };
+        report_written(connection, demand, outputs.map(|outputs| outputs.written).unwrap_or_default()).await;
         if let Err(error) = &committed {
             tracing::debug!(%error, "cannot commit the last progress of a stream");
         }
@@ -164,6 +199,21 @@ async fn run(
         member.leave(hold).await;
     }
     end
+}
+
+/// Sends a last response if a transform has committed outputs since the previous one.
+async fn report_written(mut connection: Connection, demand: Option<Demand>, written: CommittedOutputs) {
+    if written == CommittedOutputs::default() {
+        return;
+    }
+    let demand = match demand {
+        Some(demand) => Some(demand),
+        None => tokio::time::timeout(LAST_RESPONSE, connection.demands.recv()).await.ok().flatten(),
+    };
+    if let Some(demand) = demand {
+        // Only the client's counters need it.
+        drop(demand.send(Delivered { written, ..Delivered::default() }));
+    }
 }
 
 /// Runs the member, if there is one, until it cannot stay in its group.

@@ -40,6 +40,9 @@ pub(super) struct StreamOptions {
     /// The indexes of the partitions to read. Empty: all.
     partitions: BTreeSet<u32>,
     pub(super) until_end: bool,
+    /// In milliseconds since the Unix epoch.
+    pub(super) until_ms: Option<i64>,
+    pub(super) report_caught_up: bool,
     /// The ends that the client has given.
     pub(super) ends: BTreeMap<PartitionId, Offset>,
     pub(super) is_resumable: bool,
@@ -71,6 +74,9 @@ impl StreamOptions {
             ends,
             resumption,
             dead_letter_topic,
+            transform,
+            until_ms,
+            report_caught_up,
             ..
         } = start;
         let request = ConsumeRequest {
@@ -80,6 +86,7 @@ impl StreamOptions {
             ..consume
         };
         let mut consume = Options::new(messages, ctx, request).await?;
+        consume.transforms = transform;
         let topics = consume.selection.topics(&messages.metadata, ctx);
         let ends = partition_offsets("ends", &ends, &consume.selection, &topics)?;
         if let Some(topic) = topics.first() {
@@ -103,6 +110,8 @@ impl StreamOptions {
                 codecs,
                 partitions,
                 until_end,
+                until_ms,
+                report_caught_up,
                 ends,
                 is_resumable,
                 dead_letter_topic,
@@ -158,6 +167,14 @@ fn check_combination(start: &ConsumeStreamStart) -> Result<(), RequestError> {
         ("ends", "until_end is not set", "no ends without until_end")
     } else if start.resumption.is_some() && !has_group {
         ("resumption", "only a group's member can be resumed", "no resumption without a group")
+    } else if start.transform && start.resumption.is_none() {
+        ("transform", "resumption is not set", "true only with a group and resumption")
+    } else if start.until_ms.is_some_and(|ms| ms < 0) {
+        ("until_ms", "it is negative", "milliseconds since the Unix epoch")
+    } else if start.until_ms.is_some() && !until_end {
+        ("until_ms", "until_end is not set", "a time only with until_end")
+    } else if start.report_caught_up && (has_group || *until_end) {
+        ("report_caught_up", "group or until_end is set", "true only without both")
     } else {
         return Ok(());
     };

@@ -6,6 +6,8 @@ use tidemill_group::FailingRecord;
 use tidemill_types::{HandlerFailures, Offset};
 use tokio::time::Instant;
 
+use super::outputs::{Base, SlotOutputs};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// The client has not been told about it.
@@ -66,6 +68,9 @@ pub(super) struct Slot {
     pub(super) isolated: Option<Offset>,
     /// A record that the client must not get.
     pub(super) set_aside: Option<(Offset, SetAside)>,
+    /// For a slot that is [`Phase::New`] after a restart: the client is told about it no earlier than this.
+    pub(super) announce_at: Option<Instant>,
+    pub(super) outputs: SlotOutputs,
     /// The bytes that become free once everything before each offset is processed, in order.
     unprocessed: VecDeque<(Offset, usize)>,
     /// Their sum.
@@ -94,6 +99,8 @@ impl Slot {
             error: None,
             isolated: None,
             set_aside: None,
+            announce_at: None,
+            outputs: SlotOutputs::default(),
             unprocessed: VecDeque::new(),
             bytes: 0,
         }
@@ -102,6 +109,11 @@ impl Slot {
     /// What it holds of the window.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether a commit is needed before the slot can be forgotten.
+    pub(super) fn is_uncommitted(&self) -> bool {
+        self.committed < self.processed || self.outputs.base != Base::Confirmed
     }
 
     pub(super) fn is_at_end(&self) -> bool {
@@ -144,6 +156,8 @@ impl Slot {
         self.is_spent &= self.failing.take_if(|record| record.offset < offset.0).is_none();
         self.isolated.take_if(|record| *record < offset);
         self.set_aside.take_if(|(record, _)| *record < offset);
+        self.outputs.refused.take_if(|refused| refused.offset < offset);
+        self.outputs.letter.take_if(|letter| letter.offset < offset);
         let done = self.unprocessed.partition_point(|(end, _)| *end <= offset);
         self.bytes -= self.unprocessed.drain(..done).map(|(_, bytes)| bytes).sum::<usize>();
         true
@@ -157,6 +171,20 @@ impl Slot {
         self.rewinds += 1;
         self.isolated = None;
         self.free();
+    }
+
+    /// The client has dropped its records, and continues at `offset`, which becomes the next commit.
+    pub(super) fn seek(&mut self, offset: Offset) {
+        let (rewinds, hold, phase, served) = (self.rewinds + 1, self.hold, self.phase, self.served);
+        let mut moved = Self { rewinds, hold, phase, served, ..Self::new(self.id, self.epoch, offset, None) };
+        moved.committed = Offset(offset.0 - 1);
+        // The failing record keeps its clock if the client continues before it.
+        if self.failing.is_some_and(|record| record.offset >= offset.0) {
+            moved.failing = self.failing;
+            moved.is_spent = self.is_spent;
+        }
+        moved.set_aside = self.set_aside.filter(|(record, _)| *record >= offset);
+        *self = moved;
     }
 
     /// Gives up its part of the window.

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{Assignments, Isolation};
 use crate::{
-    api::{FailedRecord, PartitionDelivery},
+    api::{DeadLetter, FailedRecord, PartitionDelivery},
     messages::consume::{
         chunk::RECORD_OVERHEAD,
         stream::slot::{SetAside, Slot},
@@ -56,6 +56,7 @@ impl Assignments {
             let skipped = Some((Offset(stored.offset), SetAside::Written));
             self.changes.room |= std::mem::replace(&mut slot.set_aside, skipped) != skipped;
             self.skipped.insert(partition);
+            slot.outputs.letter = None;
         } else if slot.failing.is_none() {
             slot.failing = Some(stored);
             if let Some((rule, crashed_ms)) = self.rule.zip(stored.crashed_ms) {
@@ -81,6 +82,20 @@ impl Assignments {
             }
         }
         due
+    }
+
+    /// Skips a record of a transform, whose client returns the letter with its progress. The group is not told that it is a dead
+    /// letter, because the next member would then skip it even if that transaction has failed.
+    pub(in crate::messages::consume::stream) fn pass_letter_on(
+        &mut self,
+        partition: PartitionId,
+        letter: DeadLetter,
+    ) {
+        let Some(slot) = self.slots.get_mut(&partition) else { return };
+        slot.set_aside = Some((letter.offset, SetAside::Written));
+        slot.outputs.letter = Some(letter);
+        self.changes.room = true;
+        self.skipped.insert(partition);
     }
 
     pub(in crate::messages::consume::stream) fn letter_written(
@@ -124,12 +139,13 @@ impl Assignments {
             .retain(|partition| self.slots.get(partition).is_some_and(|slot| slot.set_aside.is_some()));
         let mut deliveries = Vec::new();
         for partition in self.skipped.clone() {
-            let Some(Slot { id, rewinds, next, failing, .. }) =
+            let Some(Slot { id, rewinds, next, failing, outputs, .. }) =
                 self.slot(partition).filter(|slot| is_next(slot))
             else {
                 continue;
             };
             let (assignment, rewinds, offset, next_offset) = (*id, *rewinds, *next, Offset(next.0 + 1));
+            let pending_letter = outputs.letter.clone();
             if self.is_isolating() && failing.is_some_and(|record| record.crashed_ms.is_some()) {
                 // The cause of the crashes has been found.
                 self.isolation = Isolation::Until(now);
@@ -143,6 +159,7 @@ impl Assignments {
                 offset,
                 next_offset,
                 dead_letter: true,
+                pending_letter,
                 ..empty
             });
         }

@@ -6,6 +6,7 @@
 
 mod give_up;
 mod isolate;
+mod outputs;
 #[cfg(test)]
 mod random;
 mod report;
@@ -23,8 +24,11 @@ use tidemill_types::{HandlerFailures, Offset, PartitionId, give_up::GiveUp};
 use tokio::time::Instant;
 
 use self::isolate::Isolation;
-use super::slot::{Phase, Slot};
-use crate::messages::consume::positions::Grant;
+use super::{
+    outputs::Base,
+    slot::{Phase, Slot},
+};
+use crate::{api::CommittedOutputs, messages::consume::positions::Grant};
 
 /// Progress is committed after this time, together with all that has followed it.
 const COMMIT_DELAY: Duration = Duration::from_millis(100);
@@ -64,6 +68,12 @@ pub(super) struct Assignments {
     /// The partitions in which a dead letter is still to be passed.
     skipped: BTreeSet<PartitionId>,
     isolation: Isolation,
+    /// Whether updates have outputs.
+    pub(super) transforms: bool,
+    /// The bytes of the slots' steps.
+    output_bytes: usize,
+    /// When the latest commit began.
+    commit_began: Option<Instant>,
     pub(super) changes: Changes,
 }
 
@@ -91,6 +101,9 @@ pub(super) struct Notices {
     pub(super) released: Vec<u64>,
     /// The latest exhausted record of each assignment.
     pub(super) retry: BTreeMap<u64, Offset>,
+    /// Why those in `lost` restart, if they do.
+    pub(super) loss_reasons: Vec<(u64, String)>,
+    pub(super) written: CommittedOutputs,
 }
 
 /// The progress of one assignment.
@@ -109,6 +122,8 @@ pub(super) enum CommitOutcome {
     Refused,
     /// Another attempt can succeed.
     Failed,
+    /// The outputs do not continue the group's committed offset, so the partition must be read again from there.
+    Diverged,
 }
 
 impl Assignments {
@@ -131,6 +146,9 @@ impl Assignments {
             rule: None,
             skipped: BTreeSet::new(),
             isolation: Isolation::Off,
+            transforms: false,
+            output_bytes: 0,
+            commit_began: None,
             changes: Changes::default(),
         }
     }
@@ -174,6 +192,7 @@ impl Assignments {
     /// Ends the revoked assignments whose time has run out, and likewise an isolation.
     pub(super) fn expire(&mut self, now: Instant) {
         self.end_isolation(now);
+        self.end_delays(now);
         for (partition, _) in self.select(|slot| matches!(slot.phase, Phase::Revoked(Some(at)) if at <= now))
         {
             self.notices.lost.extend(self.slots.get(&partition).map(|slot| slot.id));
@@ -204,7 +223,7 @@ impl Assignments {
         self.bytes -= slot.bytes();
         slot.free();
         slot.phase = Phase::Ending;
-        if slot.committed < slot.processed {
+        if slot.is_uncommitted() {
             self.commit_by(now);
         } else {
             self.remove(partition);
@@ -216,6 +235,7 @@ impl Assignments {
         self.partitions.remove(&slot.id);
         self.unannounced.remove(&partition);
         self.bytes -= slot.bytes();
+        self.output_bytes -= slot.outputs.steps.iter().map(|step| step.bytes).sum::<usize>();
         if matches!(slot.phase, Phase::Active | Phase::Revoked(_)) {
             self.notices.lost.push(slot.id);
         } else if slot.phase == Phase::Ending && self.is_resumable {
@@ -245,7 +265,11 @@ impl Assignments {
     pub(super) fn start(&mut self, grant: Grant, offset: Offset, end: Option<Offset>) {
         if self.can_start(grant) {
             self.last_id += 1;
-            self.slots.insert(grant.0, Slot::new(self.last_id, grant.1, offset, end));
+            let mut slot = Slot::new(self.last_id, grant.1, offset, end);
+            if self.transforms {
+                slot.outputs.base = Base::Started;
+            }
+            self.slots.insert(grant.0, slot);
             self.partitions.insert(self.last_id, grant.0);
             self.unannounced.insert(grant.0);
         }
@@ -337,11 +361,15 @@ impl Assignments {
 
     /// What to commit now, if a commit is due. The caller must report each outcome before it calls this again.
     pub(super) fn take_commit(&mut self, now: Instant) -> Vec<Uncommitted> {
-        if self.commit_at.take_if(|at| *at <= now).is_some() { self.uncommitted() } else { Vec::new() }
+        if self.commit_at.take_if(|at| *at <= now).is_none() {
+            return Vec::new();
+        }
+        self.commit_began = Some(now);
+        self.uncommitted()
     }
 
     pub(super) fn uncommitted(&self) -> Vec<Uncommitted> {
-        let changed = self.slots().filter(|(_, slot)| slot.committed < slot.processed);
+        let changed = self.slots().filter(|(_, slot)| slot.is_uncommitted());
         changed
             .map(|(partition, slot)| Uncommitted { assignment: slot.id, partition, offset: slot.processed })
             .collect()
@@ -349,17 +377,23 @@ impl Assignments {
 
     pub(super) fn committed(&mut self, commit: Uncommitted, outcome: CommitOutcome, now: Instant) {
         let slot = self.slots.get_mut(&commit.partition).filter(|slot| slot.id == commit.assignment);
-        let Some(slot) = slot else { return };
+        // A seek or a restart during the commit has made another one due.
+        let Some(slot) = slot.filter(|slot| commit.offset <= slot.processed) else { return };
         match (outcome, slot.phase == Phase::Ending) {
-            (CommitOutcome::Durable, false) => {
+            (CommitOutcome::Durable, _) => {
                 slot.committed = commit.offset;
-                self.notices.committed.insert(slot.id, commit.offset);
+                self.output_bytes -= slot.outputs.confirm(commit.offset, &mut self.notices.written);
+                match slot.phase {
+                    Phase::Active | Phase::Revoked(_) => {
+                        self.notices.committed.insert(slot.id, commit.offset);
+                    }
+                    Phase::Ending if commit.offset == slot.processed => self.remove(commit.partition),
+                    // The rest was reported during this commit, which has made another one due.
+                    Phase::Ending | Phase::New => {}
+                }
             }
-            // The rest was reported during this commit, which has made another one due.
-            (CommitOutcome::Durable, true) if commit.offset < slot.processed => {
-                slot.committed = commit.offset;
-            }
-            (CommitOutcome::Durable | CommitOutcome::Refused, true) => self.remove(commit.partition),
+            (CommitOutcome::Refused, true) => self.remove(commit.partition),
+            (CommitOutcome::Diverged, _) => self.diverge(commit.partition),
             // Only the coordinator's next assignment ends a partition that is being read, because a topic can be restored.
             (CommitOutcome::Refused | CommitOutcome::Failed, _) => self.commit_by(now + COMMIT_RETRY),
         }

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::Assignments;
 use crate::messages::consume::stream::{
+    outputs::Base,
     resumption::Resumed,
     slot::{Hold, Phase, Slot},
 };
@@ -20,7 +21,11 @@ impl Assignments {
             slot.phase = if given.revoked { Phase::Revoked(None) } else { Phase::Active };
             slot.delivered = given.received.max(given.processed);
             // The earlier stream may not have committed all of it.
-            slot.committed = Offset(given.processed.0 - 1);
+            if self.transforms {
+                slot.outputs.base = Base::Claimed;
+            } else {
+                slot.committed = Offset(given.processed.0 - 1);
+            }
             self.last_id = self.last_id.max(given.id);
             self.partitions.insert(given.id, partition);
             self.slots.insert(partition, slot);

@@ -29,9 +29,17 @@ impl Assignments {
         let Some(slot) = self.slots.get_mut(&partition).filter(|slot| slot.phase != Phase::Ending) else {
             return Ok(());
         };
-        if let Some(offset) = update.processed.filter(|offset| *offset > slot.delivered) {
+        if let Some(offset) =
+            update.processed.filter(|offset| *offset > slot.delivered && update.seek.is_none())
+        {
             let allowed = format!("at most {}, the highest next_offset that was delivered", slot.delivered);
             return Err(RequestError::invalid(&field("processed"), offset, &allowed));
+        }
+        if let Some(offset) = update.seek
+            && (offset.0 < 0 || self.transforms || !self.is_resumable)
+        {
+            let allowed = "0 or more, with resumption and without transform";
+            return Err(RequestError::invalid(&field("seek"), offset, allowed));
         }
         let is_release = update.action == Some(PartitionAction::Release);
         if is_release && !matches!(slot.phase, Phase::Revoked(_)) {
@@ -44,7 +52,13 @@ impl Assignments {
         }
 
         let (bytes, next, was_failing) = (slot.bytes(), slot.next, slot.failures.is_some());
-        let has_advanced = update.processed.is_some_and(|offset| slot.advance(offset));
+        let has_advanced = match update.seek {
+            Some(offset) => {
+                slot.seek(offset);
+                true
+            }
+            None => update.processed.is_some_and(|offset| slot.advance(offset)),
+        };
         if has_advanced && matches!(slot.phase, Phase::Revoked(Some(_))) {
             slot.phase = Phase::Revoked(self.revoke_timeout.map(|timeout| now + timeout));
         }
@@ -85,7 +99,9 @@ impl Assignments {
         let has_room = self.slot(partition).is_some_and(|slot| self.wants_fetch(slot));
         self.changes.room |= has_room && (has_moved || !had_room);
         if has_advanced {
-            self.commit_by(now + COMMIT_DELAY);
+            // A transform's client has gathered its outputs already, and their readers wait for the commit.
+            let since = if self.transforms { self.commit_began } else { Some(now) };
+            self.commit_by(since.map_or(now, |since| since + COMMIT_DELAY));
         }
         if is_release {
             self.end(partition, now);

@@ -28,6 +28,11 @@ impl StreamTask {
         let offsets = self.assignments.take_commit(Instant::now());
         let Some(token) = self.token(&offsets) else { return };
         self.is_committing = true;
+        if let Some(transform) = &self.transform {
+            let attempt = transform.committer.clone().commit(token, self.assignments.progress(&offsets));
+            self.events.push(Box::pin(async move { Event::Transacted(offsets, attempt.await) }));
+            return;
+        }
         let (messages, ctx) = (self.messages.clone(), self.ctx.with_deadline(Deadline::within(TIMEOUT)));
         self.events.push(Box::pin(async move {
             let errors = forward::commit(&messages, &ctx, &token).await;
@@ -66,7 +71,7 @@ impl StreamTask {
     }
 
     /// The next commit, if there is anything to commit. Its number keeps an earlier one that arrives late from undoing it.
-    fn token(&mut self, offsets: &[Uncommitted]) -> Option<Token> {
+    pub(super) fn token(&mut self, offsets: &[Uncommitted]) -> Option<Token> {
         let a = self.membership.assignment.as_ref().filter(|_| !offsets.is_empty())?;
         self.commits += 1;
         Some(Token {

@@ -6,7 +6,10 @@ use tidemill_types::{HandlerFailures, Offset};
 use tokio::time::Instant;
 
 use super::{Event, StreamTask};
-use crate::{api::DeadLetterRequest, error::RequestError};
+use crate::{
+    api::{DeadLetter, DeadLetterRequest},
+    error::RequestError,
+};
 
 /// As the libraries' longest backoff.
 const RETRY: Duration = Duration::from_secs(2);
@@ -30,6 +33,13 @@ impl StreamTask {
             return;
         };
         for due in self.assignments.take_due_letters() {
+            let error = due.error.unwrap_or_else(|| CRASHED.to_owned());
+            if self.options.consume.transforms {
+                let (offset, attempts) = (Offset(due.record.offset), due.record.failures);
+                self.assignments
+                    .pass_letter_on(due.partition, DeadLetter { offset, attempts, rejected: false, error });
+                continue;
+            }
             let name = self.messages.metadata.topic_name_of(due.partition.topic).unwrap_or_default();
             let assignment = due.assignment;
             let request = DeadLetterRequest {
@@ -38,7 +48,7 @@ impl StreamTask {
                 dead_letter_topic: topic.clone(),
                 attempts: due.record.failures,
                 rejected: false,
-                error: due.error.unwrap_or_else(|| CRASHED.to_owned()),
+                error,
             };
             let (writer, ctx) = (self.dead_letters.clone(), self.ctx.clone());
             self.events.push(Box::pin(async move {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{Event, StreamTask};
 use crate::{
     access::RequestContext,
-    api::OffsetSpec,
+    api::{Isolation, OffsetSpec},
     error::RequestError,
     memory::Charge,
     messages::{
@@ -75,10 +75,16 @@ impl StreamTask {
             let crashes: BTreeMap<PartitionId, &Crashes> =
                 known.iter().flat_map(|a| &a.crashes).map(|c| (c.partition, c)).collect();
             for (grant, offset, end) in starts {
-                self.assignments.start(grant, offset, end);
+                if let Some(target) = self.backlog.as_mut().and_then(|backlog| backlog.get_mut(&grant.0)) {
+                    *target = end;
+                }
+                self.assignments.start(grant, offset, end.filter(|_| self.options.until_end));
                 if let Some(crashes) = crashes.get(&grant.0) {
                     self.assignments.suspect(crashes);
                 }
+            }
+            if self.transform.is_some() {
+                self.assignments.commit_by(Instant::now());
             }
             self.adopt_failing();
             self.find_starts();
@@ -152,7 +158,7 @@ impl StreamTask {
         self.fetching.remove(lane);
         self.schedule.finished(lane);
         self.needs_plan = true;
-        let Fetched { chunks, charge, failed, behind } = fetched;
+        let Fetched { chunks, charge, failed, behind, hidden } = fetched;
         // A fetch that does not wait must find something, or it would spin. And a partition that a long poll has not reached may be
         // waiting for the bucket, which would hold up the backlogs of the others.
         let read: BTreeSet<PartitionId> = chunks.iter().map(|chunk| chunk.id).collect();
@@ -165,7 +171,9 @@ impl StreamTask {
         }
         self.failed.extend(failed.iter().map(|(id, _)| *id));
         if self.options.consume.report_failures {
-            self.failures.fetched(wanted, failed, Instant::now());
+            let waits = hidden.into_iter().filter_map(|(id, at)| Some((id, self.hidden_records(id, at)?)));
+            let waits = waits.collect();
+            self.failures.fetched_or_waits(wanted, failed, waits, Instant::now());
         }
     }
 }
@@ -181,14 +189,15 @@ async fn find(
     let (mut starts, mut open, mut queries) = (Vec::new(), Vec::new(), Vec::new());
     for (grant, offset) in start::find(messages, ctx, &options.consume, assignment, grants).await? {
         let end = options.ends.get(&grant.0).copied();
-        if options.until_end && end.is_none() {
+        if (options.until_end || options.report_caught_up) && end.is_none() {
             open.push((grant, offset));
-            queries.push((grant.0, OffsetSpec::Latest));
+            queries.push((grant.0, options.until_ms.map_or(OffsetSpec::Latest, OffsetSpec::Timestamp)));
         } else {
             starts.push((grant, offset, end));
         }
     }
-    let ends = messages.reads.partition_offsets_with(ctx, &queries, options.consume.isolation).await;
+    // An open transaction can precede records that are confirmed already, so the end does not depend on the isolation.
+    let ends = messages.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
     for ((grant, offset), end) in open.into_iter().zip(ends) {
         match end {
             Ok(end) => starts.push((grant, offset, Some(end))),

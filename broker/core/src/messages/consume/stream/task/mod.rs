@@ -2,9 +2,11 @@
 
 mod commits;
 mod dead_letters;
+mod ends;
 mod fetches;
 mod respond;
 mod resumable;
+mod transform;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,11 +26,16 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
 
-use self::fetches::{Start, Undelivered};
+use self::{
+    ends::Backlog,
+    fetches::{Start, Undelivered},
+    transform::Transform,
+};
 use super::{
     Connection, DeadLetterWriter, Demand, End, Terms,
-    assignments::{Assignments, Uncommitted},
+    assignments::{Assignments, CommitOutcome, Uncommitted},
     options::StreamOptions,
+    outputs::{Admitted, Committer},
     schedule::{FetchLane, FetchSchedule},
 };
 use crate::{
@@ -64,6 +71,10 @@ enum Event {
     Committed(Vec<(Uncommitted, Option<RequestError>)>),
     /// The assignment whose record it was for, and the result.
     DeadLetter(u64, Result<(), RequestError>),
+    /// A request, and the outputs that were taken out of each of its updates.
+    Admitted(ConsumeProgress, Result<Vec<Admitted>, RequestError>),
+    /// The result of a transform's commit.
+    Transacted(Vec<Uncommitted>, Result<(Vec<CommitOutcome>, Option<RequestError>), RequestError>),
 }
 
 pub(super) struct StreamTask {
@@ -105,6 +116,11 @@ pub(super) struct StreamTask {
     is_committing: bool,
     /// The number of the latest commit.
     commits: u64,
+    transform: Option<Transform>,
+    /// Set until the stream has reported that it has caught up, if its client has asked for that.
+    backlog: Option<Backlog>,
+    /// When the stream has last delivered something, or waited for its client.
+    advanced_at: Instant,
 }
 
 impl StreamTask {
@@ -120,6 +136,16 @@ impl StreamTask {
         let mut assignments = Assignments::new(options.window as usize, revoke_timeout);
         assignments.changes.report = options.dead_letter_topic.is_some();
         assignments.rule = options.dead_letter_topic.is_some().then_some(options.give_up);
+        assignments.transforms = options.consume.transforms;
+        let transform = options.consume.transforms.then(|| {
+            let topic = options.dead_letter_topic.clone();
+            let committer = Committer::new(messages.clone(), ctx.clone(), dead_letters.clone(), topic);
+            Transform { committer, is_admitting: false, failing_since: None }
+        });
+        let backlog = options.report_caught_up.then(|| {
+            let initial = options.chosen(all_partitions(&options.consume.initial));
+            initial.into_iter().map(|(id, _)| (id, None)).collect()
+        });
         if let Some(resumed) = resumed {
             assignments.resume(resumed, Instant::now());
         }
@@ -157,13 +183,16 @@ impl StreamTask {
             is_starting: false,
             is_committing: false,
             commits: 0,
+            transform,
+            backlog,
+            advanced_at: Instant::now(),
         }
     }
 
     /// Runs until the client closes its side, everything is read, or the stream must end with an error.
     pub(super) async fn run(
         &mut self,
-        Connection { mut requests, mut demands }: Connection,
+        Connection { requests, demands }: &mut Connection,
         mut memberships: watch::Receiver<Membership>,
     ) -> Result<End, RequestError> {
         let mut tick = interval(TICK);
@@ -185,12 +214,12 @@ impl StreamTask {
                 _ = tick.tick() => self.on_tick()?,
                 () = sleep_until(wake_at.unwrap_or(self.sent_at)), if wake_at.is_some() => {}
                 Some(event) = self.events.next() => self.on_event(event)?,
-                request = requests.next(), if !self.is_resuming() => match request {
-                    Some(Ok(request)) => self.on_request(&request)?,
+                request = requests.next(), if self.takes_requests() => match request {
+                    Some(Ok(request)) => self.on_request(request)?,
                     // The front reports a broken connection like this.
                     Some(Err(error)) if error.code() == ErrorCode::NotReady => return Ok(End::Disconnected),
                     Some(Err(error)) => return Err(error),
-                    None => return Ok(self.end_of_requests(&mut demands).await),
+                    None => return Ok(self.end_of_requests(demands).await),
                 },
                 demand = demands.recv() => {
                     self.sent.clear();
@@ -250,18 +279,26 @@ impl StreamTask {
         self.messages.metadata.live_topic_name(partition.topic).is_some()
     }
 
-    fn on_request(&mut self, request: &ConsumeProgress) -> Result<(), RequestError> {
+    fn on_request(&mut self, request: ConsumeProgress) -> Result<(), RequestError> {
         RequestError::check_count("updates", request.updates.len(), 0, MAX_PARTITIONS)?;
+        if request.updates.iter().any(|update| !update.outputs.is_empty() || !update.dead_letters.is_empty())
+        {
+            return self.start_admission(request);
+        }
         let (now, now_ms) = (Instant::now(), self.messages.node.now_ms());
         for (i, update) in request.updates.iter().enumerate() {
             self.assignments.update(i, update, now, now_ms)?;
         }
-        if request.commit_now {
-            self.assignments.commit_by(now);
+        self.after_request(request.commit_now);
+        Ok(())
+    }
+
+    fn after_request(&mut self, commit_now: bool) {
+        if commit_now {
+            self.assignments.commit_by(Instant::now());
         }
         // Before the records that wait for the window take its room again, so that they cannot shut other partitions out.
         self.start_fetches();
-        Ok(())
     }
 
     fn on_event(&mut self, event: Event) -> Result<(), RequestError> {
@@ -271,6 +308,8 @@ impl StreamTask {
             Event::Replaced => {}
             Event::Committed(results) => self.on_committed(results)?,
             Event::DeadLetter(assignment, written) => self.on_dead_letter(assignment, written),
+            Event::Admitted(request, admitted) => self.on_admitted(request, admitted?)?,
+            Event::Transacted(commits, outcomes) => self.on_transacted(commits, outcomes?)?,
         }
         Ok(())
     }
@@ -280,6 +319,7 @@ impl StreamTask {
         self.failed.clear();
         self.needs_plan = true;
         self.follow_topics()?;
+        self.check_end_is_reachable(now)?;
         self.assignments.expire(now);
         self.find_starts();
         self.start_dead_letters();

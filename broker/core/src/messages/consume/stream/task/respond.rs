@@ -13,7 +13,7 @@ use crate::{
     messages::consume::{
         RESPONSE_BYTES,
         chunk::{Chunk, RECORD_OVERHEAD, Room, Stop, counted_size},
-        stream::{assignments::Notices, resumption::encode},
+        stream::{Demand, assignments::Notices, resumption::encode},
     },
 };
 
@@ -29,11 +29,15 @@ impl StreamTask {
         let notices = self.assignments.take_notices();
         let deliveries = self.take_deliveries()?;
         let (resume_token, confirmed) = (self.take_token()?, self.take_confirmation());
-        let has_news = confirmed || !resume_token.is_empty() || self.failures.has_reports();
+        if !deliveries.is_empty() {
+            self.advanced_at = Instant::now();
+        }
+        let caught_up = self.take_caught_up();
+        let has_news = confirmed || caught_up || !resume_token.is_empty() || self.failures.has_reports();
         if notices == Notices::default() && deliveries.is_empty() && !has_news {
             return Ok(());
         }
-        let Notices { assigned, committed, revoked, lost, released, retry } = notices;
+        let Notices { assigned, committed, revoked, lost, released, retry, loss_reasons, written } = notices;
         let response = Delivered {
             assigned: assigned.into_iter().map(|new| self.announcement(new)).collect::<Result<_, _>>()?,
             deliveries,
@@ -46,6 +50,10 @@ impl StreamTask {
             confirmed,
             released,
             retry: retry.into_iter().collect(),
+            is_first: false,
+            loss_reasons,
+            written,
+            caught_up,
         };
         self.sent_at = Instant::now();
         if let Some(demand) = self.demand.take() {
@@ -53,6 +61,11 @@ impl StreamTask {
             drop(demand.send(response));
         }
         Ok(())
+    }
+
+    /// The front's request for a response, if one is pending.
+    pub(in crate::messages::consume::stream) fn take_demand(&mut self) -> Option<Demand> {
+        self.demand.take()
     }
 
     fn announcement(
@@ -68,7 +81,17 @@ impl StreamTask {
             Some(slot) if self.options.is_resumable => encode(&(partition, slot.epoch))?,
             _ => Bytes::new(),
         };
-        Ok(PartitionAssignment { id, topic, partition: partition.index, offset, end, recreated, grant })
+        let refused = self.assignments.take_refusal(partition);
+        Ok(PartitionAssignment {
+            id,
+            topic,
+            partition: partition.index,
+            offset,
+            end,
+            recreated,
+            grant,
+            refused,
+        })
     }
 
     /// Serves the partitions that hold the least first. It keeps fetched records only for partitions that have room of their own.
