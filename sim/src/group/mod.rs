@@ -16,10 +16,12 @@ mod model;
 mod resumption;
 mod scope;
 mod streams;
+mod transform;
 mod world;
 mod zones;
 
 pub use model::{GroupModel, Step};
 pub use resumption::{ResumptionModel, ResumptionState, ResumptionStep};
 pub use scope::GroupScope;
+pub use transform::{TransformModel, TransformState, TransformStep};
 pub use world::World;

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{explore::Model, hash::Print};
 
-const P: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
+pub(super) const P: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
 
 /// What is explored. Each number is how often something can happen in all.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ struct Rest {
     broken: Option<String>,
 }
 
-fn member(key: u64) -> MemberId {
+pub(super) fn member(key: u64) -> MemberId {
     format!("m{key}").into()
 }
 
@@ -132,7 +132,7 @@ fn rival() -> MemberId {
     "a".into()
 }
 
-fn join(member: MemberId, attempt: u64, resume: Option<ResumeKey>) -> Join {
+pub(super) fn join(member: MemberId, attempt: u64, resume: Option<ResumeKey>) -> Join {
     Join {
         group: group(),
         member,
@@ -273,20 +273,18 @@ impl ResumptionState {
     }
 }
 
-impl ResumptionModel {
-    fn coordinator(&self, before: Option<&Coordinator>) -> Coordinator {
-        let scope = GroupScope::small().with(|scope| scope.rules = self.rules);
-        let mut next = Coordinator::new(scope.settings());
-        for record in before.iter().flat_map(|old| old.snapshot(None, usize::MAX).0) {
-            next.replay(&record);
-        }
-        next.loaded(NOW);
-        next.init_topics(scope.topics());
-        let config =
-            tidemill_types::GroupConfig { assignor: tidemill_types::Assignor::Range, ..Default::default() };
-        next.set_config(&group(), Some(config.into()), NOW);
-        next
+pub(super) fn coordinator(rules: Rules, before: Option<&Coordinator>) -> Coordinator {
+    let scope = GroupScope::small().with(|scope| scope.rules = rules);
+    let mut next = Coordinator::new(scope.settings());
+    for record in before.iter().flat_map(|old| old.snapshot(None, usize::MAX).0) {
+        next.replay(&record);
     }
+    next.loaded(NOW);
+    next.init_topics(scope.topics());
+    let config =
+        tidemill_types::GroupConfig { assignor: tidemill_types::Assignor::Range, ..Default::default() };
+    next.set_config(&group(), Some(config.into()), NOW);
+    next
 }
 
 impl Model for ResumptionModel {
@@ -305,7 +303,7 @@ impl Model for ResumptionModel {
             is_excused: false,
             broken: None,
         };
-        ResumptionState { coordinator: self.coordinator(None), rest }
+        ResumptionState { coordinator: coordinator(self.rules, None), rest }
     }
 
     fn actions(&self, state: &ResumptionState, out: &mut Vec<ResumptionStep>) {
@@ -379,7 +377,7 @@ impl Model for ResumptionModel {
             }
             ResumptionStep::FailOver => {
                 rest.left.fail_overs -= 1;
-                state.coordinator = self.coordinator(Some(&state.coordinator));
+                state.coordinator = coordinator(self.rules, Some(&state.coordinator));
             }
             ResumptionStep::Reset => {
                 (rest.left.resets, rest.is_excused, rest.calls_before_reset) =

@@ -19,4 +19,5 @@ mod repair;
 mod resumption_model;
 mod sessions;
 mod transaction_model;
+mod transform_model;
 mod two_of_two;

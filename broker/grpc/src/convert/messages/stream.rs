@@ -96,7 +96,7 @@ fn outputs(list: v1::OutputList) -> OutputList {
     OutputList {
         topic: list.topic,
         bytes: list.records.len(),
-        records: Arc::new(record::RecordList(list.records)),
+        records: Arc::new(record::list::RecordList(list.records)),
         sources: list.sources.into_iter().map(Offset).collect(),
     }
 }

@@ -15,11 +15,13 @@ mod publisher;
 mod rebalance;
 mod redrive;
 mod renewal;
+mod replay;
 mod resumption;
 mod retries;
 mod session;
 mod streams;
 mod transactions;
+mod transform;
 mod usage;
 mod window;
 

@@ -14,7 +14,7 @@ use super::{bad_input::assert_refused, *};
 
 type Change = fn(&mut v1::Resumption);
 
-const DEAD: &str = "dead";
+pub(super) const DEAD: &str = "dead";
 
 fn resumable(resumption: v1::Resumption) -> v1::ConsumeStreamStart {
     let request = v1::ConsumeRequest { revoke_timeout_ms: 300_000, ..in_group() };
@@ -22,12 +22,12 @@ fn resumable(resumption: v1::Resumption) -> v1::ConsumeStreamStart {
     v1::ConsumeStreamStart { resumption, dead_letter_topic: DEAD.into(), ..streamed_batches(request) }
 }
 
-fn first() -> v1::ConsumeStreamStart {
+pub(super) fn first() -> v1::ConsumeStreamStart {
     resumable(v1::Resumption { stream: 1, ..Default::default() })
 }
 
 /// The second stream of a client that has processed everything before `processed` in each partition.
-fn after(old: &Session, processed: i64) -> v1::ConsumeStreamStart {
+pub(super) fn after(old: &Session, processed: i64) -> v1::ConsumeStreamStart {
     let resumed = |a: &v1::PartitionAssignment| v1::ResumedAssignment {
         id: a.id,
         grant: a.grant.clone(),

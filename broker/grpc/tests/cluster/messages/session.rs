@@ -66,7 +66,9 @@ impl Session {
 
     pub(super) fn report(&mut self, updates: Vec<v1::PartitionUpdate>) {
         for update in &updates {
-            if matches!(update.action(), v1::PartitionAction::Pause | v1::PartitionAction::BackOff) {
+            let rewinds =
+                matches!(update.action(), v1::PartitionAction::Pause | v1::PartitionAction::BackOff);
+            if rewinds || update.seek.is_some() {
                 *self.rewinds.entry(update.assignment).or_default() += 1;
                 self.seen.deliveries.retain(|d| d.assignment != update.assignment);
             }
@@ -88,6 +90,11 @@ impl Session {
         self.seen.lost.extend(response.lost);
         self.seen.released.extend(response.released);
         self.seen.verdicts.extend(response.verdicts);
+        self.seen.failures.extend(response.failures);
+        self.seen.loss_reasons.extend(response.loss_reasons);
+        self.seen.committed_outputs += response.committed_outputs;
+        self.seen.committed_dead_letters += response.committed_dead_letters;
+        self.seen.caught_up |= response.caught_up;
         self.seen.resumable |= response.resumable;
         self.seen.confirmed |= response.confirmed;
         if !response.resume_token.is_empty() {
@@ -108,9 +115,11 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn close(mut self) {
+    /// Returns the lists of all responses.
+    pub(super) async fn close(mut self) -> v1::ConsumeStreamResponse {
         self.requests.close_channel();
         self.end().await.unwrap();
+        self.seen
     }
 
     pub(super) fn assignment(&self, id: u64) -> &v1::PartitionAssignment {
