@@ -197,7 +197,7 @@ pub struct PartitionUpdate {
     /// For a transform: all outputs of the records that `processed` newly covers.
     pub outputs: Vec<OutputList>,
     /// Those of the same records that it gives up, in offset order.
-    pub dead_letters: Vec<DeadLetter>,
+    pub dead_letters: Vec<GivenUpInput>,
     /// The client has dropped its records, and continues at this offset. It replaces `processed`.
     pub seek: Option<Offset>,
 }
@@ -306,7 +306,7 @@ pub struct PartitionDelivery {
     /// Those of its records that a redrive has appended.
     pub redriven: Vec<RedrivenRecord>,
     /// For a transform, with `dead_letter`: the letter that the client returns in the update that passes the record.
-    pub pending_letter: Option<DeadLetter>,
+    pub pending_letter: Option<GivenUpInput>,
 }
 
 /// How a redriven record was first published.

@@ -12,6 +12,8 @@ use crate::error::RequestError;
 pub struct OutputList {
     /// The name of an existing topic.
     pub topic: String,
+    /// Takes all records, whatever their keys are.
+    pub partition: Option<u32>,
     /// What to write.
     pub records: Arc<dyn EncodedRecords + Send>,
     /// The size of their encoding.
@@ -28,7 +30,7 @@ impl fmt::Debug for OutputList {
 
 /// An input that a transformation gives up. The other fields are as in [`DeadLetterRequest`](super::DeadLetterRequest).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeadLetter {
+pub struct GivenUpInput {
     /// The input's offset.
     pub offset: Offset,
     /// How often it has failed.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::atomic::Ordering};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tidemill_record::{BatchBuilder, BatchError, BatchOptions, Limits, ProducerFields, Provenance};
-use tidemill_types::{Offset, PartitionId, Subcode};
+use tidemill_types::{ErrorCode, Offset, PartitionId, Subcode};
 use tokio::time::Instant;
 
 use super::{
@@ -81,6 +81,14 @@ impl Messages {
         authorize(ctx, Permission::Write, Resource::Topic(&list.topic))?;
         user_topic_name("outputs.topic", &list.topic)?;
         let topic = self.metadata.existing_topic(ctx, "outputs.topic", &list.topic).await?;
+        if let Some(source) = list.sources.first().copied().filter(|_| list.partition.is_some()) {
+            match self.topic_with(ctx, &list.topic, list.partition).await {
+                Err(error) if error.code() == ErrorCode::UnknownPartition => {
+                    return Ok((AcceptedOutputs { list, count: 0 }, Some((source, error))));
+                }
+                found => drop(found?),
+            }
+        }
         let (empty, sources) = (BatchBuilder::new(Limits::DEFAULT), &list.sources);
         // An error names a record by its index among the outputs of its input.
         let (mut count, mut first_of_source) = (0, 0);
@@ -212,6 +220,7 @@ impl<'a> OutputBatches<'a> {
     ) -> Result<(), RequestError> {
         let (messages, deadline, now_ms) = (self.messages, self.caller.deadline, self.now_ms);
         let target = self.target(&outputs.list.topic).await?;
+        target.partitioner.fixed = outputs.list.partition;
         outputs.visit(&mut |record: &RecordRef<'_>| target.append(record, Provenance::Client, now_ms))?;
         if messages.metadata.readers(&target.topic.name).is_some() {
             let permits =
@@ -229,6 +238,7 @@ impl<'a> OutputBatches<'a> {
     ) -> Result<(), RequestError> {
         let (messages, deadline, now_ms) = (self.messages, self.caller.deadline, self.now_ms);
         let target = self.target(topic).await?;
+        target.partitioner.fixed = None;
         for letter in letters {
             target.append(&RecordRef::of(letter, &header_refs(letter)), Provenance::Broker, now_ms)?;
         }

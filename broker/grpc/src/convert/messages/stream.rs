@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemill_broker_core::{
     RequestError,
     api::{
-        ConsumeProgress, ConsumeStreamStart, DeadLetter, Delivered, FailedRecord, OutputList,
+        ConsumeProgress, ConsumeStreamStart, Delivered, FailedRecord, GivenUpInput, OutputList,
         PartitionAction, PartitionAssignment, PartitionDelivery, PartitionUpdate, RedrivenRecord,
         RefusedOutput, ResumedAssignment, Resumption,
     },
@@ -95,18 +95,19 @@ fn update(i: usize, given: v1::PartitionUpdate) -> Result<PartitionUpdate, Reque
 fn outputs(list: v1::OutputList) -> OutputList {
     OutputList {
         topic: list.topic,
+        partition: list.partition,
         bytes: list.records.len(),
         records: Arc::new(record::list::RecordList(list.records)),
         sources: list.sources.into_iter().map(Offset).collect(),
     }
 }
 
-fn letter(v1::DeadLetter { offset, attempts, rejected, error }: v1::DeadLetter) -> DeadLetter {
-    DeadLetter { offset: Offset(offset), attempts, rejected, error }
+fn letter(v1::GivenUpInput { offset, attempts, rejected, error }: v1::GivenUpInput) -> GivenUpInput {
+    GivenUpInput { offset: Offset(offset), attempts, rejected, error }
 }
 
-fn pending_letter(DeadLetter { offset, attempts, rejected, error }: DeadLetter) -> v1::DeadLetter {
-    v1::DeadLetter { offset: offset.0, attempts, rejected, error }
+fn pending_letter(GivenUpInput { offset, attempts, rejected, error }: GivenUpInput) -> v1::GivenUpInput {
+    v1::GivenUpInput { offset: offset.0, attempts, rejected, error }
 }
 
 fn refused(refused: &RefusedOutput) -> v1::RefusedOutput {

@@ -37,7 +37,7 @@ fn latest(s: &Session) -> &v1::PartitionAssignment {
 
 fn outputs(topic: &str, records: Vec<v1::Record>, sources: Vec<i64>) -> Vec<v1::OutputList> {
     let records = v1::RecordList { records }.encode_to_vec().into();
-    vec![v1::OutputList { topic: topic.into(), records, sources }]
+    vec![v1::OutputList { topic: topic.into(), records, sources, partition: None }]
 }
 
 /// Passes these inputs, each with a copy as its output.
@@ -60,7 +60,7 @@ async fn values(b: &Broker, topic: &str) -> Vec<usize> {
 async fn outputs_and_a_dead_letter_are_committed_with_their_progress() {
     let (t, mut s, id) = start(&[], first()).await;
     let b = &t.brokers[1];
-    let letter = v1::DeadLetter { offset: 4, attempts: 1, rejected: true, error: "no".into() };
+    let letter = v1::GivenUpInput { offset: 4, attempts: 1, rejected: true, error: "no".into() };
     s.report(vec![copies(id, 0..4), v1::PartitionUpdate { dead_letters: vec![letter], ..copies(id, 5..8) }]);
     s.until(|s| s.seen.committed.iter().any(|c| (c.assignment, c.offset) == (id, 8))).await;
     s.report(vec![copies(id, 8..9)]);

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{Assignments, Isolation};
 use crate::{
-    api::{DeadLetter, FailedRecord, PartitionDelivery},
+    api::{FailedRecord, GivenUpInput, PartitionDelivery},
     messages::consume::{
         chunk::RECORD_OVERHEAD,
         stream::slot::{SetAside, Slot},
@@ -89,7 +89,7 @@ impl Assignments {
     pub(in crate::messages::consume::stream) fn pass_letter_on(
         &mut self,
         partition: PartitionId,
-        letter: DeadLetter,
+        letter: GivenUpInput,
     ) {
         let Some(slot) = self.slots.get_mut(&partition) else { return };
         slot.set_aside = Some((letter.offset, SetAside::Written));

@@ -7,7 +7,7 @@ use tidemill_types::{Offset, text::label};
 use super::Step;
 use crate::{
     access::{Patience, Quota, RequestContext},
-    api::{ConsumeProgress, DeadLetter, DeadLetterRequest, PartitionUpdate, Record},
+    api::{ConsumeProgress, DeadLetterRequest, GivenUpInput, PartitionUpdate, Record},
     deadline::Deadline,
     error::{RequestError, quoted},
     limits::MAX_RECORDS,
@@ -143,7 +143,7 @@ impl Admission<'_> {
     /// The inner result has no record if the input no longer exists. A refusal holds up only that partition.
     async fn letter(
         &self,
-        DeadLetter { offset, attempts, rejected, error }: DeadLetter,
+        GivenUpInput { offset, attempts, rejected, error }: GivenUpInput,
         (topic, partition): &Input,
     ) -> Result<Result<Option<Record>, Refusal>, RequestError> {
         let (Some(target), Some(join)) = (&self.options.dead_letter_topic, &self.options.consume.join) else {

@@ -19,7 +19,7 @@ pub(super) use self::{
     commit::{Committer, Progress},
 };
 use crate::{
-    api::{CommittedOutputs, DeadLetter, Record, RefusedOutput},
+    api::{CommittedOutputs, GivenUpInput, Record, RefusedOutput},
     memory::Charge,
     messages::publish::AcceptedOutputs,
 };
@@ -75,5 +75,5 @@ pub(super) struct SlotOutputs {
     /// Whether the slot's next announcement has that refusal.
     pub(super) announces_refusal: bool,
     /// The letter that the client must return for the record that is set aside.
-    pub(super) letter: Option<DeadLetter>,
+    pub(super) letter: Option<GivenUpInput>,
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{Event, StreamTask};
 use crate::{
-    api::{DeadLetter, DeadLetterRequest},
+    api::{DeadLetterRequest, GivenUpInput},
     error::RequestError,
 };
 
@@ -37,7 +37,7 @@ impl StreamTask {
             if self.options.consume.transforms {
                 let (offset, attempts) = (Offset(due.record.offset), due.record.failures);
                 self.assignments
-                    .pass_letter_on(due.partition, DeadLetter { offset, attempts, rejected: false, error });
+                    .pass_letter_on(due.partition, GivenUpInput { offset, attempts, rejected: false, error });
                 continue;
             }
             let name = self.messages.metadata.topic_name_of(due.partition.topic).unwrap_or_default();
