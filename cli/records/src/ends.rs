@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use tidemill_cli_common::{error::CliError, partitions::offsets};
 use tidemill_client::{At, Client, ConsumedBatch, ErrorCode, Event, TopicPartition};
 
+use crate::stable_ends::stable_ends;
+
 /// Fails if `event` reports a re-created topic. The ends belong to the old topic, so the new one might never reach them.
 pub(crate) fn refuse_recreated(event: &Event) -> Result<(), CliError> {
     match event {
@@ -23,7 +25,7 @@ pub(crate) async fn current_ends(
     partitions: Vec<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, CliError> {
     // The ends come first, so that records which are appended meanwhile cannot put a start after its end.
-    let ends = offsets(client, &partitions, At::Latest).await?;
+    let ends = stable_ends(client, &partitions).await?;
     let starts = offsets(client, &partitions, At::Earliest).await?;
     let bounds = partitions.into_iter().zip(starts).zip(ends);
     Ok(bounds.filter(|((_, start), end)| start < end).filter_map(|((p, _), end)| Some((p, end?))).collect())

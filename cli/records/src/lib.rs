@@ -13,5 +13,6 @@ pub mod publish;
 mod schemas;
 pub mod send;
 pub mod source;
+mod stable_ends;
 pub mod transactions;
 pub mod verify;

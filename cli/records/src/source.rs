@@ -6,7 +6,10 @@ use futures::future::BoxFuture;
 use tidemill_cli_common::{error::CliError, partitions::offsets};
 use tidemill_client::{At, Client, ClientError, Consumer, ConsumerConfig, Event, Start, TopicPartition};
 
-use crate::ends::{Ends, refuse_recreated};
+use crate::{
+    ends::{Ends, refuse_recreated},
+    stable_ends::stable_ends,
+};
 
 /// Between two looks at the positions of partitions whose last offsets have no records.
 const LOOK: Duration = Duration::from_millis(100);
@@ -50,7 +53,7 @@ impl Source {
     ) -> BoxFuture<'_, Result<Self, CliError>> {
         Box::pin(async move {
             // Ends before starts: what is appended in between does not make a start lie behind its end.
-            let ends = offsets(client, &partitions, At::Latest).await?;
+            let ends = stable_ends(client, &partitions).await?;
             let starts = match start {
                 Start::Earliest => offsets(client, &partitions, At::Earliest).await?,
                 Start::Latest => ends.clone(),

@@ -46,6 +46,9 @@ pub(crate) struct Event {
     pub(crate) size: usize,
     pub(crate) traceparent: Option<String>,
     pub(crate) deliveries: u32,
+    /// What an error callback got.
+    pub(crate) attempt: usize,
+    pub(crate) message: String,
     pub(crate) name: String,
     pub(crate) grpc: i32,
     pub(crate) code: String,

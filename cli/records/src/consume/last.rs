@@ -9,6 +9,7 @@ use tidemill_client::{At, Client, Event, RecordFilter, TopicPartition};
 use crate::{
     events::trouble,
     source::{Source, Step},
+    stable_ends::stable_ends,
 };
 
 /// Partitions that are searched at once.
@@ -22,7 +23,11 @@ pub(super) async fn open(
     follow: bool,
     filter: &RecordFilter,
 ) -> Result<Source, CliError> {
-    let ends = offsets(client, &partitions, At::Latest).await?;
+    let ends = if follow {
+        offsets(client, &partitions, At::Latest).await?
+    } else {
+        stable_ends(client, &partitions).await?
+    };
     let starts = offsets(client, &partitions, At::Earliest).await?;
     let searches = partitions.into_iter().zip(starts).zip(ends).map(|((partition, start), end)| async move {
         let (start, end) = (start.unwrap_or(0), end.unwrap_or(0));

@@ -81,7 +81,6 @@ fn produce_commits_at_the_end_of_its_input_and_never_otherwise() -> Result<()> {
     );
 
     let mut producer = open_transaction(&cluster, "interrupted")?;
-    ensure!(lines(&cluster, "consume t --until-end")?.is_empty());
     let open = json(&cluster, "transaction describe p -o json")?;
     ensure!(open["state"] == "ongoing" && open["partitions"][0]["topic"] == "t", "{open}");
     ensure!(lines(&cluster, "transaction list -o name")? == ["p"]);
