@@ -3,12 +3,13 @@
 //! The operator has full access. Without this check, a tenant could declare a queue on a foreign topic and have its records
 //! dead-lettered into a topic of its own.
 
+use tidemill_queue::keys::UNMANAGED_TOPICS;
 use tidemill_types::{
     TopicName,
     user::{Grant, Permission, ResourceKind, is_allowed},
 };
 
-use super::ClusterGate;
+use super::{ClusterGate, GroupWish};
 use crate::{Cluster, ConsumerGroup, Exchange, Schema, Topic, binding::BindingSpec, group::Overflow};
 
 /// A permission on a named resource.
@@ -107,6 +108,33 @@ impl ConsumerGroup {
     }
 }
 
+/// Lists in `wish` the topics of a queue that its namespace may not manage, or any reader could fill the disks. Without `cluster`,
+/// the list stays as it is `stored`.
+pub(super) fn mark_unmanaged(
+    wish: &mut GroupWish,
+    group: &ConsumerGroup,
+    cluster: Option<&Cluster>,
+    stored: Option<&GroupWish>,
+) {
+    let stored = stored.and_then(|stored| stored.settings.get(UNMANAGED_TOPICS));
+    let list = match cluster {
+        Some(_) if group.spec.mode != crate::group::GroupMode::Stream => {
+            let namespace = group.metadata.namespace.as_deref().unwrap_or_default();
+            let is_unmanaged = |topic: &&str| {
+                let manage = [(Permission::Manage, ResourceKind::Topic, *topic)];
+                ClusterGate::Open.within_delegation(cluster, namespace, &manage) != ClusterGate::Open
+            };
+            let topics = wish.topics.iter().map(String::as_str).chain(group.own_topic());
+            topics.filter(is_unmanaged).collect::<Vec<_>>().join(",")
+        }
+        _ => stored.cloned().unwrap_or_default(),
+    };
+    // Brokers keep the value of such a key if a request omits it.
+    if !list.is_empty() || stored.is_some() {
+        wish.settings.insert(UNMANAGED_TOPICS.to_owned(), list);
+    }
+}
+
 impl ClusterGate {
     /// Closes an open gate if an object of `namespace` needs something that `cluster` does not delegate to it.
     #[must_use]
@@ -141,7 +169,7 @@ mod tests {
 
     use super::*;
 
-    fn missing(security: &Value, namespace: &str, needs: &[Need<'_>]) -> Option<String> {
+    fn cluster(security: &Value) -> Cluster {
         let spec = json!({
             "meta": {"replicas": 1, "storage": {"size": "1Gi"}},
             "bookiePools": [{"name": "main", "replicas": 1, "storage": {"size": "1Gi"}}],
@@ -149,6 +177,11 @@ mod tests {
         });
         let mut cluster = Cluster::new("main", serde_json::from_value(spec).unwrap());
         cluster.metadata.namespace = Some("data".to_owned());
+        cluster
+    }
+
+    fn missing(security: &Value, namespace: &str, needs: &[Need<'_>]) -> Option<String> {
+        let cluster = cluster(security);
         match ClusterGate::Open.within_delegation(Some(&cluster), namespace, needs) {
             ClusterGate::NotDelegated { grant, .. } => Some(grant),
             _ => None,
@@ -184,6 +217,28 @@ mod tests {
             let gate = ClusterGate::Open.within_delegation(Some(&cluster), "shop", &needs);
             assert_eq!(gate == ClusterGate::Open, is_open, "{authentication}");
         }
+    }
+
+    #[test]
+    fn a_queue_lists_the_topics_that_its_namespace_may_only_read() {
+        let spec =
+            json!({"clusterRef": {"name": "main"}, "mode": "Queue", "topics": ["events", "shop-jobs"]});
+        let mut queue = ConsumerGroup::new("shop-mail", serde_json::from_value(spec).unwrap());
+        queue.metadata.namespace = Some("shop".to_owned());
+        let listed = |cluster: Option<&Cluster>, stored: Option<&str>| {
+            let (mut wish, mut old) = (crate::plan::group::wish(&queue), crate::plan::group::wish(&queue));
+            old.settings.extend(stored.map(|list| (UNMANAGED_TOPICS.to_owned(), list.to_owned())));
+            mark_unmanaged(&mut wish, &queue, cluster, Some(&old));
+            wish.settings.remove(UNMANAGED_TOPICS)
+        };
+        let with = |grant: &str| {
+            cluster(&json!({"delegations": [{"namespace": "shop", "grants": ["all:queue:shop-*", grant]}]}))
+        };
+        let (reading, managing) = (with("read:topic:events"), with("all:topic:events"));
+        assert_eq!(listed(Some(&reading), None).as_deref(), Some("events"));
+        assert_eq!(listed(Some(&managing), None), None);
+        assert_eq!(listed(Some(&managing), Some("events")).as_deref(), Some(""));
+        assert_eq!(listed(None, Some("events")).as_deref(), Some("events"));
     }
 
     #[test]

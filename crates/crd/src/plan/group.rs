@@ -191,7 +191,7 @@ impl GroupPlan {
 }
 
 /// The wish of a ConsumerGroup whose spec is valid.
-fn wish(group: &ConsumerGroup) -> GroupWish {
+pub(super) fn wish(group: &ConsumerGroup) -> GroupWish {
     let s = &group.spec;
     let assignment = s.assignment.clone().unwrap_or_default();
     let parts = |all: Vec<String>| -> BTreeSet<TopicPartition> {
@@ -219,9 +219,19 @@ fn wish(group: &ConsumerGroup) -> GroupWish {
     }
 }
 
-/// What there is to do for a ConsumerGroup.
+/// [`plan_group_in`] for a caller that does not know the Cluster.
 #[must_use]
 pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
+    plan_group_in(None, object, seen)
+}
+
+/// What there is to do for a ConsumerGroup. The delegations of `cluster` decide whose default retention waits for a queue.
+#[must_use]
+pub fn plan_group_in(
+    cluster: Option<&crate::Cluster>,
+    object: GroupObject<'_>,
+    seen: &GroupObserved,
+) -> GroupPlan {
     if object.deleted {
         return delete(object, seen);
     }
@@ -242,6 +252,7 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     let stored =
         group.config.as_ref().filter(|stored| stored.mode == wish.mode).map(|stored| &stored.settings);
     super::protection::inherit(&mut wish.settings, stored, tidemill_types::protection::QUEUE_KEY);
+    super::delegation::mark_unmanaged(&mut wish, object.group, cluster, group.config.as_ref());
     let (mut plan, has) = claim(object, &wish, group);
     if !has {
         return plan;

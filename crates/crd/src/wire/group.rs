@@ -123,7 +123,7 @@ fn wish_of(name: &str, topics: &[String], c: &v1::GroupConfig) -> Option<GroupWi
             .settings
             .iter()
             .filter(|(key, _)| {
-                key.as_str() == RESTORE_HOLD
+                [RESTORE_HOLD, keys::UNMANAGED_TOPICS].contains(&key.as_str())
                     || (key.starts_with("queue.")
                         && ![keys::AUTO_DELETE, keys::EXPIRES].contains(&key.as_str()))
             })

@@ -71,6 +71,9 @@ pub const DECLARED_DURABLE: &str = "declared.durable";
 pub const DECLARED_AUTO_DELETE: &str = "declared.auto_delete";
 /// Followed by the name of an argument.
 pub const DECLARED_ARGUMENT: &str = "declared.argument.";
+/// Comma-separated topics that the namespace of the queue's ConsumerGroup may not manage. Their default retention does not wait
+/// for the queue.
+pub const UNMANAGED_TOPICS: &str = "declared.unmanaged.topics";
 /// The prefixes of all keys that the queue stores without reading them.
 pub const OPAQUE_PREFIXES: [&str; 3] = [OPAQUE_PREFIX, "amqp.", DECLARED_PREFIX];
 /// `true` allows compacted topics, although compaction deletes messages that are still waiting.

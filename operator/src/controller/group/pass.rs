@@ -8,7 +8,7 @@ use tidemill_crd::{
     Cluster, ConsumerGroup, ConsumerGroupStatus, Outcome, Reason, Verdict,
     plan::{
         ClusterGate, Declares, GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, Handover,
-        plan_group, refused,
+        plan_group, plan_group_in, refused,
     },
     wire,
 };
@@ -121,7 +121,7 @@ async fn work(
         let behind = remember(shared, object.group, |memory, now_ms| memory.look(now_ms, lag, max_lag));
         let topics =
             Box::pin(storage::observe(object.group, &shared.context, cluster)).await.map_err(verdict_of)?;
-        let plan = plan_group(object, &observed(seen.clone(), behind, Some(topics)));
+        let plan = plan_group_in(Some(cluster), object, &observed(seen.clone(), behind, Some(topics)));
         let actions = plan.actions.clone();
         last = Some(Looked { plan, seen: Some(seen.unwrap_or_default()) });
         if actions.is_empty() {
