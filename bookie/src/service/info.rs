@@ -25,6 +25,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
     info.state = state(serving.state(), engine.limbo, space::is_read_only(&engine)).to_owned();
     info.total_bytes = space::total_bytes(&engine);
     info.free_bytes = space::free_bytes(&engine);
+    info.writable_bytes = Some(space::writable_bytes(&engine));
     info.has_headroom = space::has_headroom(&engine);
     info.spare_headroom_bytes = space::spare_headroom_bytes(&engine);
     info.ledgers = engine.ledgers as u64;

@@ -168,6 +168,7 @@ impl Broker {
             transactions.clone(),
             queues.machines().clone(),
             queues.mover().clone(),
+            queues.sends().clone(),
             exchanges.clone(),
             mirrors.clone(),
             offload.clone(),

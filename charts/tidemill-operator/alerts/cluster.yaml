@@ -135,12 +135,12 @@ groups:
           runbook_url: docs/ops/kubernetes/replace-a-disk.md#replicas-differ
       - alert: TidemillDiskFilling
         expr: >-
-          tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
+          tidemill_bookie_writable_bytes / tidemill_bookie_total_bytes < 0.1
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: "The disks of {{ $labels.member }} are more than 85 % full."
+          summary: "The disks of {{ $labels.member }} will soon refuse records."
           runbook_url: docs/ops/full-disks.md
       - alert: TidemillDiskFullSoon
         # The value is the number of seconds that are left at the rate of the last half hour.

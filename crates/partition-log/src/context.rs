@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
 };
 
 use futures::future::BoxFuture;
@@ -18,7 +18,7 @@ use tidemill_types::{
 use tokio::sync::Semaphore;
 
 use crate::{
-    CompactionCounters, Failures, LogMemory, PartitionLogConfig,
+    CompactionCounters, Failures, LogMemory, PartitionLogConfig, QueueProgress,
     cache::TailCache,
     envelope::TopicStamp,
     failures::LogId,
@@ -102,6 +102,8 @@ pub struct LogContext {
     /// Of all partitions, if there is an erasure time. No other lock is taken while this one is held.
     pub(crate) erasures: Mutex<BTreeMap<LogId, ErasureProgress>>,
     pub(crate) chain_locks: ChainLocks,
+    /// The queues use the logs, so they are connected later.
+    pub(crate) queues: OnceLock<Weak<dyn QueueProgress>>,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Pool,
@@ -179,6 +181,7 @@ impl LogContext {
             merges: Mutex::default(),
             erasures: Mutex::default(),
             chain_locks: ChainLocks::default(),
+            queues: OnceLock::new(),
             calls: AtomicU64::new(0),
             overtaking: Mutex::default(),
             full_since: AtomicU64::new(0),
@@ -229,7 +232,7 @@ impl LogContext {
         let Some((kept_ms, permit)) = self.retention_ms(topic).zip(permit) else { return Rule::default() };
         let expired_at = permit.passed_ms().and_then(|now| now.checked_sub(kept_ms));
         let bytes = topic.retention_bytes.filter(|_| crate::config::refusing_size(topic).is_none());
-        Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0) }
+        Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0), needed_from: None }
     }
 
     /// Frees the tail cache's entries of dropped partitions, and shrinks it if other pools need the memory that it has borrowed.

@@ -18,6 +18,7 @@ mod mirror;
 mod partition;
 pub mod pipeline;
 pub mod producers;
+mod queues;
 pub mod rebuild;
 pub mod retention;
 mod schedule;
@@ -40,6 +41,7 @@ pub use partition::{
     ForceCloseError, INTERNAL_SETTING, LostRecords, MIN_MERGED_BATCHES, OFFSETS_GIVEN_UP, PartitionLog,
     ProduceHandle, Reservation, SizeMemo, StoredBytes, force_close, forecast_loss, release_removed,
 };
+pub use queues::QueueProgress;
 pub use types::{
     BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, Lag, ListedOffset,
     LogCounters, LogState, OffsetSpec, ProduceOutcome, ReadResult, StoredBatch,

@@ -43,6 +43,8 @@ pub struct Rule {
     pub bytes: Option<u64>,
     /// A ledger whose last record has an append time at or below this is expired, ms; `None`: none is.
     pub expired_at: Option<i64>,
+    /// No ledger with this offset or a later one goes by time; `None`: any may.
+    pub needed_from: Option<Offset>,
 }
 
 /// What is to be done.
@@ -68,6 +70,12 @@ pub fn decide(pieces: &[Piece], open: Option<OpenPiece>, rule: Rule, log_start: 
         let by_size = rule.bytes.is_some_and(|limit| rest >= limit);
         let by_time = match (rule.expired_at, p.last_append_ms) {
             _ if by_size => false,
+            _ if rule
+                .needed_from
+                .is_some_and(|needed| p.base.0.saturating_add_unsigned(p.records) > needed.0) =>
+            {
+                false
+            }
             (None, _) => false,
             // Without records it has no time and keeps nothing.
             (Some(_), _) if p.records == 0 => true,
@@ -131,8 +139,8 @@ mod tests {
         }
     }
 
-    const BY_SIZE: fn(u64) -> Rule = |n| Rule { bytes: Some(n), expired_at: None };
-    const BY_TIME: fn(i64) -> Rule = |t| Rule { bytes: None, expired_at: Some(t) };
+    const BY_SIZE: fn(u64) -> Rule = |n| Rule { bytes: Some(n), expired_at: None, needed_from: None };
+    const BY_TIME: fn(i64) -> Rule = |t| Rule { bytes: None, expired_at: Some(t), needed_from: None };
 
     #[test]
     fn a_ledger_goes_when_the_rest_suffices() {
@@ -151,6 +159,18 @@ mod tests {
         assert_eq!(decided(c.clone(), o, BY_TIME(8), Offset(0)), Decision::Keep);
         assert_eq!(decided(c.clone(), o, BY_TIME(9), Offset(0)), Decision::TrimTo(Offset(10)));
         assert_eq!(decided(c, o, BY_TIME(99), Offset(0)), Decision::TrimTo(Offset(20)));
+    }
+
+    #[test]
+    fn a_needed_record_outlasts_its_time_but_not_the_size_limit() {
+        let c = chain(&[(10, 100), (10, 100), (10, 100)]);
+        let decision = |needed, bytes| {
+            let rule = Rule { bytes, needed_from: Some(Offset(needed)), ..BY_TIME(99) };
+            decided(c.clone(), Some(open(&c, 0, true)), rule, Offset(0))
+        };
+        assert_eq!(decision(9, None), Decision::Keep);
+        assert_eq!([decision(10, None), decision(19, None)], [Decision::TrimTo(Offset(10)); 2]);
+        assert_eq!(decision(0, Some(100)), Decision::TrimTo(Offset(20)));
     }
 
     #[test]
@@ -215,11 +235,11 @@ mod tests {
             let c = chain(&of);
             let o = Some(open(&c, 0, true));
             let start = |d| if let Decision::TrimTo(to) = d { to } else { Offset(0) };
-            let rule = Rule { bytes: Some(limit), expired_at: Some(expired) };
+            let rule = Rule { bytes: Some(limit), ..BY_TIME(expired) };
             let first = start(decided(c.clone(), o, rule, Offset(0)));
             let stay: Vec<Piece> = c.iter().copied().filter(|p| p.base >= first).collect();
             prop_assert_eq!(decided(stay, o, rule, first), Decision::Keep);
-            let stricter = Rule { bytes: Some(limit.saturating_sub(less).max(1)), expired_at: Some(expired + 3) };
+            let stricter = Rule { bytes: Some(limit.saturating_sub(less).max(1)), ..BY_TIME(expired + 3) };
             prop_assert!(start(decided(c, o, stricter, Offset(0))) >= first);
         }
     }

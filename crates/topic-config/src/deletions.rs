@@ -84,6 +84,18 @@ pub fn deletions(old: &TopicConfig, new: &TopicConfig, defaults: Defaults) -> Ve
     TABLE.iter().filter_map(|row| row.deletes.between(row.setting.key, &old, &new)).collect()
 }
 
+/// Completes the `deletions` of a topic whose default retention has waited for its queues, and that gets the settings `new`. A
+/// retention of its own does not wait, so it deletes sooner even if it is longer.
+pub fn add_waiting_messages(deletions: &mut Vec<Deletion>, new: &TopicConfig) {
+    let new = Effective { config: new.clone(), defaults: Defaults::UNKNOWN };
+    if new.config.retention_ms.is_some() && new.expires() {
+        let key = "retention.ms";
+        deletions.retain(|deletion| deletion.key != key);
+        let reason = format!("permanently deletes {}, even if they still wait in a queue", new.expiry());
+        deletions.insert(0, Deletion { key, reason });
+    }
+}
+
 /// Resets every setting that can delete records, and makes the retention unlimited, because its default is not.
 pub fn keep_everything(config: &mut TopicConfig) {
     for row in TABLE.iter().filter(|row| row.deletes.change().is_some()) {
@@ -283,6 +295,22 @@ mod tests {
     fn only_changes_that_delete_sooner_are_reported() {
         for (stored, given, keys) in CHANGES {
             assert_eq!(reported(stored, given, DEFAULTS), *keys, "{stored} -> {given}");
+        }
+    }
+
+    #[test]
+    fn any_retention_of_its_own_deletes_what_the_default_kept_for_queues() {
+        for (given, expected) in [
+            ("retention.ms=90000", 1),
+            ("retention.ms=1", 1),
+            ("retention.ms=-1", 0),
+            ("retention.ms=1 cleanup.policy=compact", 1),
+            ("roll.ms=1000", 0),
+        ] {
+            let new = with(TopicConfig::default(), given);
+            let mut found = deletions(&TopicConfig::default(), &new, DEFAULTS);
+            add_waiting_messages(&mut found, &new);
+            assert_eq!(found.len(), expected, "{given}");
         }
     }
 

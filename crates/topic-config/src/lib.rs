@@ -11,6 +11,8 @@ mod table;
 
 pub use self::{
     apply::{apply, described, predict},
-    deletions::{Defaults, Effective, confirms, deleting_settings, deletions, keep_everything},
+    deletions::{
+        Defaults, Effective, add_waiting_messages, confirms, deleting_settings, deletions, keep_everything,
+    },
     table::{Row, TABLE},
 };

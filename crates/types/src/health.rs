@@ -149,7 +149,7 @@ reasons! {
     SlowBookie: Warning, 0, "docs/ops/slow-writes.md#a-bookie-is-slow",
         "A bookie has confirmed writes far more slowly than the others of its pool for half a minute.";
     DiskFilling: Warning, 0, "docs/ops/full-disks.md",
-        "A bookie or quorum member uses 80% of its disk. A bookie refuses records at 95%.";
+        "A member uses 80% of its disk, or a bookie can fill only 15% more of it before it refuses records.";
     NearLimit: Warning, 0, "docs/ops/health.md#limits", "80% of a limit is in use.";
     NodeHoldsAckQuorum: Warning, 0, "docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum",
         "One node holds an ack quorum of bookies, so losing it can lose records.";

@@ -2,6 +2,7 @@
 
 mod full;
 mod kills;
+mod retention;
 mod unresponsive;
 
 use std::{

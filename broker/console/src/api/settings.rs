@@ -72,9 +72,15 @@ pub(super) async fn alter_topic(call: &Call<'_>) -> Reply {
         ErrorCode::TopicClaimed,
         topic.control.and_then(|control| control.claim).map(|claim| claim.owner).as_deref(),
     )?;
-    let old = described(&topic.config);
+    let mut old = described(&topic.config);
+    if topic.waits_for_queues {
+        old.retention_ms = None;
+    }
     let new = call.broker.admin().validate_topic_changes(old.clone(), &changes)?;
-    let deletions = tidemill_topic_config::deletions(&old, &new, Defaults::described(&page.defaults));
+    let mut deletions = tidemill_topic_config::deletions(&old, &new, Defaults::described(&page.defaults));
+    if topic.waits_for_queues {
+        tidemill_topic_config::add_waiting_messages(&mut deletions, &new);
+    }
     if let Some(question) = question(call, &deletions) {
         return Ok(question);
     }

@@ -60,11 +60,13 @@ impl Admin {
                 "1",
             );
         }
-        let time_ms = retention_ms(config, broker);
+        // The default retention waits for the queues.
+        let time_ms = config.retention_ms.and_then(|_| retention_ms(config, broker));
+        let stops_waiting = time_ms.is_some() && old.is_some_and(|old| old.config.retention_ms.is_none());
         let less_time = old.is_some_and(|old| is_lowered(retention_ms(&old.config, broker), time_ms));
         let less_size =
             old.is_some_and(|old| is_lowered(retention_bytes(&old.config), retention_bytes(config)));
-        if !(compacts || grows || less_time || less_size) {
+        if !(compacts || grows || less_time || stops_waiting || less_size) {
             return Ok(());
         }
         self.metadata.refresh_metadata(ctx).await?;
@@ -100,7 +102,7 @@ impl Admin {
                 );
                 return refuse(field, &why, &allowed);
             }
-            if less_time && time_ms.is_some_and(|ms| ms <= options.delay_ms) {
+            if (less_time || stops_waiting) && time_ms.is_some_and(|ms| ms <= options.delay_ms) {
                 let why =
                     format!("topic {name} would delete the messages of {queue} before their delay ends");
                 return refuse("config.retention.ms", &why, &format!("more than {}", options.delay_ms));

@@ -124,9 +124,12 @@ impl Admin {
         config: &'a TopicConfig,
     ) -> BoxFuture<'a, Result<Permit, RequestError>> {
         Box::pin(async move {
-            let deletions = tidemill_topic_config::deletions(&old.config, config, self.topic_defaults());
-            if !deletions.is_empty() {
+            let mut deletions = tidemill_topic_config::deletions(&old.config, config, self.topic_defaults());
+            if !deletions.is_empty() || old.config.retention_ms != config.retention_ms {
                 self.metadata.refresh_metadata(ctx).await?;
+            }
+            if self.metadata.waits_for_queues(&self.metadata.mirror().table(), old) {
+                tidemill_topic_config::add_waiting_messages(&mut deletions, config);
             }
             let guard = self.metadata.topic_guard(Some(ctx), old, config);
             gate::permit_change(&format!("change topic {}", old.name), &guard, &deletions)

@@ -32,6 +32,8 @@ pub struct TopicState {
     pub control: Option<TopicControl>,
     /// The effective value of every configuration key.
     pub config: HashMap<String, String>,
+    /// Whether it has the default retention, and a queue for which that waits. False where ownership is not reported.
+    pub waits_for_queues: bool,
     /// 0 where ownership is not reported.
     pub partitions_without_owner: u32,
     /// Brokers that own at least one partition; 0 where ownership is not reported.

@@ -32,6 +32,7 @@ impl Control {
             topic: topic.clone(),
             control: control.cloned(),
             config: topic_config::effective(&topic.config, self.node.config()),
+            waits_for_queues: table.is_some_and(|table| self.metadata.waits_for_queues(table, topic)),
             partitions_without_owner: table.map_or(0, |table| without_owner(topic, table)),
             brokers: table.map_or(0, |table| brokers(topic, table)),
             ownership: table.and_then(|table| super::placement::settled_ownership(topic, table)),

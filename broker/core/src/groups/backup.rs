@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, Effects, Reset};
 use tidemill_types::{
-    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId, mirror,
+    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId, mirror,
     restore::{GroupOffsets, SavedOffset},
 };
 
@@ -39,8 +39,26 @@ impl Groups {
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
                 return self.router.send(ctx, &owner, ExportOffsets(partition)).await;
             }
-            self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
+            let coordinator = self.local_coordinator(&topic, id, ctx.deadline).await?;
+            coordinator.query(ctx.deadline, |machine| saved_offsets(machine, |_| true)).await
         })
+    }
+
+    /// The committed offsets in `topics` of the groups in a partition of the offsets topic, which this broker must own.
+    pub(crate) async fn offsets_in_topics(
+        &self,
+        ctx: &RequestContext,
+        id: PartitionId,
+        topics: BTreeSet<TopicId>,
+    ) -> Result<Vec<GroupOffsets>, RequestError> {
+        if self.is_restoring() {
+            return Err(RequestError::not_ready("the positions of groups are being restored"));
+        }
+        let deadline = ctx.deadline.at_most(TIMEOUT);
+        let coordinator = self.local_coordinator(&self.metadata.topic(OFFSETS_TOPIC)?, id, deadline).await?;
+        coordinator
+            .query(deadline, move |machine| saved_offsets(machine, |topic| topics.contains(&topic)))
+            .await
     }
 
     /// Stores a group's restored offsets, if this broker coordinates it. A group that already has offsets or members keeps them.
@@ -104,15 +122,15 @@ impl Groups {
     }
 }
 
-fn saved_offsets(machine: &GroupMachine) -> Vec<GroupOffsets> {
+fn saved_offsets(machine: &GroupMachine, is_wanted: impl Fn(TopicId) -> bool) -> Vec<GroupOffsets> {
     let saved = |(partition, c): (&PartitionId, &Committed)| SavedOffset {
         partition: *partition,
         offset: Offset(c.offset),
         metadata: c.metadata.clone(),
     };
-    let groups = machine.groups.list().filter(|summary| summary.offsets > 0).filter_map(|summary| {
-        let offsets = machine.groups.group(&summary.name)?.offsets.iter().map(saved).collect();
-        Some(GroupOffsets { group: summary.name, offsets })
+    let groups = machine.groups.states().filter_map(|(name, state)| {
+        let offsets: Vec<_> = state.offsets.iter().filter(|(id, _)| is_wanted(id.topic)).map(saved).collect();
+        (!offsets.is_empty()).then(|| GroupOffsets { group: name.clone(), offsets })
     });
     groups.collect()
 }

@@ -109,6 +109,9 @@ impl Diagnostics {
         );
         findings.extend(limits.into_iter().chain(unreachable).chain(isolated));
         reported.extend(of_others);
+        if purpose == Purpose::Request && members.has_filling_bookie() {
+            reported.extend(Box::pin(self.largest_topics(ctx)).await);
+        }
         Observations { findings, members: Some(members), reported }
     }
 

@@ -11,6 +11,7 @@ use super::{
     Diagnostics,
     check::{PEER_TIMEOUT, Purpose, no_report},
     finding::{Finding, Subject},
+    largest::Stored,
 };
 use crate::{
     access::RequestContext,
@@ -41,6 +42,11 @@ declare_requests! {
     AskLimits -> Vec<(Holder, String)>
     where tag = [0], target = AnyBroker, repeatable = true
     { Ok(diagnostics.own_limits()) }
+
+    /// Asks which topics take the most disk space in a broker's partitions.
+    AskLargest -> Vec<Stored>
+    where tag = [1], target = AnyBroker, repeatable = true
+    { Ok(Box::pin(diagnostics.own_largest()).await) }
 }
 
 impl Diagnostics {

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::RepairStatus;
-use tidemill_types::{BookieState, usage::Usage};
+use tidemill_types::{BookieState, tenant::rounded_size, usage::Usage};
 
 use super::finding::{Finding, Subject};
 use crate::api::HealthReason as Reason;
 
+/// The share of its disks that a bookie can still fill when health warns. It is what a large disk has left at 80%, but a small one
+/// refuses records earlier, to keep its headroom.
+const WARNING_ROOM_PERCENT: u128 = 15;
 const STALLED: &str = "has a disk that has stalled and has not recovered yet";
 pub(super) const LOG_BEHIND: &str =
     "has log or audit lines that wait to be written, or has dropped some in the last five minutes";
@@ -76,6 +79,10 @@ impl MemberObservations {
         findings
     }
 
+    pub(super) fn has_filling_bookie(&self) -> bool {
+        self.bookies.iter().flat_map(Bookie::findings).any(|finding| finding.reason == Reason::DiskFilling)
+    }
+
     fn missing_replicas(&self) -> Option<Finding> {
         let has = |state| self.bookies.iter().any(|bookie| bookie.state == state);
         let under_replicated = |ledgers: u64| {
@@ -137,7 +144,7 @@ impl Bookie {
                 &format!("has {} damaged entries that await repair", disk.damaged_entries),
             );
         }
-        if let Some(text) = filling(disk.total_bytes, disk.free_bytes) {
+        if let Some(text) = bookie_filling(disk) {
             add(Reason::DiskFilling, &text);
         }
         if disk.is_log_behind {
@@ -162,6 +169,15 @@ impl QuorumMember {
         found.extend(self.is_log_behind.then(|| finding(Reason::LogBehind, LOG_BEHIND)));
         found
     }
+}
+
+fn bookie_filling(disk: DiskSpace) -> Option<String> {
+    filling(disk.total_bytes, disk.free_bytes).or_else(|| {
+        let left = disk.writable_bytes?;
+        let (shown, total) = (rounded_size(left), rounded_size(disk.total_bytes));
+        (u128::from(left) * 100 <= u128::from(disk.total_bytes) * WARNING_ROOM_PERCENT)
+            .then(|| format!("has room for only {shown} of records on its disks of {total}"))
+    })
 }
 
 fn filling(total_bytes: u64, free_bytes: u64) -> Option<String> {

@@ -7,6 +7,7 @@ mod evaluate;
 mod finding;
 mod holds;
 mod known_bucket;
+mod largest;
 mod last_known;
 mod limits;
 mod local;
@@ -42,7 +43,7 @@ use crate::{
     mirrors::Mirrors,
     node::Node,
     ownership::Ownership,
-    queues::{Machines, Mover},
+    queues::{Machines, Mover, Sends},
     routing::Router,
     transactions::Transactions,
 };
@@ -59,6 +60,7 @@ pub struct Diagnostics {
     transactions: Arc<Transactions>,
     queues: Arc<Machines>,
     mover: Arc<Mover>,
+    sends: Arc<Sends>,
     exchanges: Arc<Exchanges>,
     mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
@@ -83,6 +85,7 @@ impl Diagnostics {
         transactions: Arc<Transactions>,
         queues: Arc<Machines>,
         mover: Arc<Mover>,
+        sends: Arc<Sends>,
         exchanges: Arc<Exchanges>,
         mirrors: Arc<Mirrors>,
         offload: Arc<Offload>,
@@ -105,6 +108,7 @@ impl Diagnostics {
             transactions,
             queues,
             mover,
+            sends,
             exchanges,
             mirrors,
             offload,

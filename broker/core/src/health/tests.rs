@@ -18,6 +18,7 @@ use crate::{
 const DISK: DiskSpace = DiskSpace {
     total_bytes: 100,
     free_bytes: 50,
+    writable_bytes: Some(45),
     has_headroom: true,
     spare_headroom_bytes: 0,
     damaged_segments: 0,
@@ -101,6 +102,11 @@ fn damaged_entries_are_a_problem_and_a_filling_disk_is_a_warning() {
     let found = after(|m| m.bookies[0].disk = Asked::Response(disk));
     assert_eq!(found[0], "problem DataDamaged: bookie a has 22746 damaged entries that await repair");
     assert!(found[1].starts_with("warning DiskFilling: bookie a is at 91%"), "{found:?}");
+    let with_room = |bytes| {
+        after(|m| m.bookies[0].disk = Asked::Response(DiskSpace { writable_bytes: Some(bytes), ..DISK }))
+    };
+    assert_eq!(with_room(16), Vec::<String>::new());
+    assert!(with_room(15)[0].starts_with("warning DiskFilling: bookie a has room for only 15"));
 }
 
 #[test]

@@ -41,6 +41,7 @@ mod tests {
             merges_batches: false,
             deletes: false,
             retention_ms: None,
+            has_default_retention: false,
             schemas: None,
         }
     }

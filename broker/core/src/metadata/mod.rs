@@ -48,7 +48,7 @@ pub(crate) use self::{
     internal::InternalTopic,
     last_topic::LastTopic,
     level::KnownLevel,
-    readers::{Readers, is_read_only, listed as listed_topics},
+    readers::{Readers, is_awaited, is_read_only, listed as listed_topics},
     requests::await_decision,
     topics::{Topic, name_of},
     usage::UsagePath,

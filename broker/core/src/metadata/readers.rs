@@ -8,7 +8,7 @@ use std::{
 use parking_lot::RwLock;
 use tidemill_meta_client::{Changed, MetaTable};
 use tidemill_queue::{Options, keys, policy::has_policy_route};
-use tidemill_types::{GroupMode, GroupName, GroupRecord, Revision};
+use tidemill_types::{GroupMode, GroupName, GroupRecord, Revision, TopicRecord};
 
 use super::Metadata;
 
@@ -19,6 +19,12 @@ pub(crate) fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
         .settings
         .get(keys::READ_ONLY_TOPICS)
         .is_some_and(|list| list.split(',').any(|name| name == topic))
+}
+
+/// Whether the default retention of `topic` waits for `queue`, which reads it.
+pub(crate) fn is_awaited(queue: &GroupRecord, topic: &str) -> bool {
+    let unmanaged = queue.config.settings.get(keys::UNMANAGED_TOPICS).unwrap_or_default();
+    !queue.is_temporary() && !is_read_only(queue, topic) && unmanaged.split(',').all(|name| name != topic)
 }
 
 /// The names of the topics that a queue reads.
@@ -43,6 +49,11 @@ impl Readers {
         self.0.iter().map(|reader| {
             (&reader.record, reader.options.get_or_init(|| Options::stored(&reader.record.config.settings)))
         })
+    }
+
+    /// Each queue, without the cost of reading its options.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &GroupRecord> {
+        self.0.iter().map(|reader| &*reader.record)
     }
 
     /// Whether one of them is about to be deleted if it is empty.
@@ -157,6 +168,20 @@ impl Metadata {
         self.reader_index.with(&self.mirror.table(), |index| index.topics.get(topic).cloned())
     }
 
+    /// Whether `topic` has the default retention, and a queue for which that waits. `table` is the mirror's.
+    pub(crate) fn waits_for_queues(&self, table: &MetaTable, topic: &TopicRecord) -> bool {
+        let has_queue = |index: &Indexed| {
+            let name = topic.name.as_str();
+            index
+                .topics
+                .get(name)
+                .is_some_and(|readers| readers.records().any(|queue| is_awaited(queue, name)))
+        };
+        topic.config.retention_ms.is_none()
+            && topic.config.cleanup.policy.deletes()
+            && self.reader_index.with(table, has_queue)
+    }
+
     /// The queues in the mirror that have a dead-letter exchange.
     pub(super) fn dead_letter_senders(&self) -> Vec<Arc<GroupRecord>> {
         self.reader_index.with(&self.mirror.table(), |index| index.senders.values().cloned().collect())
@@ -178,6 +203,14 @@ mod tests {
         let settings = settings.iter().copied().collect();
         let config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
         Arc::new(GroupRecord { name: GroupName::new(name).unwrap(), version: Version(1), config })
+    }
+
+    #[test]
+    fn the_default_retention_waits_only_for_stored_queues_of_those_who_manage_the_topic() {
+        let waits = |key, value| is_awaited(&queue("q", &[(keys::TOPICS, "t,u"), (key, value)]), "t");
+        assert!(waits(keys::READ_ONLY_TOPICS, "u") && waits(keys::UNMANAGED_TOPICS, ""));
+        assert!(!waits(keys::READ_ONLY_TOPICS, "t") && !waits(keys::UNMANAGED_TOPICS, "u,t"));
+        assert!(!waits(keys::SESSION, "7"));
     }
 
     #[test]

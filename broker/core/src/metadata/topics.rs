@@ -4,7 +4,7 @@ use std::{num::NonZeroU32, sync::Arc};
 
 use tidemill_partition_log::WriteMode;
 use tidemill_types::{
-    ErrorCode, PartitionId, TopicId, TopicName, TopicRecord,
+    ErrorCode, GroupRecord, PartitionId, TopicId, TopicName, TopicRecord,
     topic_schema::{Part, TopicSchema, Validation},
 };
 
@@ -35,6 +35,8 @@ pub(crate) struct Topic {
     pub(crate) deletes: bool,
     /// The age at which its records are deleted, if there is one.
     pub(crate) retention_ms: Option<u64>,
+    /// That age is the brokers' default, which waits for the topic's queues.
+    pub(crate) has_default_retention: bool,
     /// The settings of the parts of a record that it validates, if there are any.
     pub(crate) schemas: Option<Arc<[TopicSchema]>>,
 }
@@ -61,8 +63,15 @@ impl Topic {
             merges_batches: t.config.settings.get(MERGE_BATCHES) != Some("false"),
             deletes: t.config.cleanup.policy.deletes(),
             retention_ms: crate::topic_config::retention_ms(&t.config, metadata.node.config()),
+            has_default_retention: t.config.retention_ms.is_none(),
             max_batch: usize::try_from(max).unwrap_or(usize::MAX).min(crate::limits::MAX_PRODUCE_BYTES),
         }
+    }
+
+    /// The age at which it deletes a message that `queue` has not settled, if there is one.
+    pub(crate) fn retention_for(&self, queue: &GroupRecord) -> Option<u64> {
+        let waits = self.has_default_retention && super::is_awaited(queue, &self.name);
+        if waits { None } else { self.retention_ms }
     }
 
     /// The topic as a destination of dead letters. Its `max.message.bytes` does not apply to them, because their queue has

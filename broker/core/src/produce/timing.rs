@@ -73,8 +73,8 @@ fn check<'a>(
         headers.clone().any(|(key, found)| key == name.as_bytes() && found.is_some_and(|v| v[..] == *value))
     };
     let mut result = Ok(());
-    for (_, options) in readers.queues() {
-        match options.check_timing(delay_ms, ttl_ms, topic.retention_ms) {
+    for (queue, options) in readers.queues() {
+        match options.check_timing(delay_ms, ttl_ms, topic.retention_for(queue)) {
             // Most records have neither header, and are not worth matching against every filter.
             Ok(()) if delay_ms.is_none() && ttl_ms.is_none() => return Ok(()),
             _ if !options.filter.matches(key, has_header) => {}

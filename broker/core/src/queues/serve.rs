@@ -12,7 +12,7 @@ use super::{
         GiveBack, GiveUpChosen, GroupReach, GroupUsage, Inspect, LocalHandler, Measure, Needed, NoteRedriven,
         NoteStream, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers,
         ReadSettled, ReadShare, ReadWork, Receive, Redrive, RedriveChosen, RedriveToGroup, ReleaseShare,
-        ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, UpdateLink, WriteMove,
+        ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, TopicOffsets, UpdateLink, WriteMove,
     },
     coordinator::{maintain::PurgeScope, redrive::Destination},
     machines::reports::Report,
@@ -171,6 +171,10 @@ handle_requests! {
     GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }
 
     GroupReach => |GroupReach(group)| { queues.base().groups.reach(ctx, &group).await }
+
+    TopicOffsets => |TopicOffsets { partition, topics }| {
+        queues.base().groups.offsets_in_topics(ctx, partition, topics).await
+    }
 
     NoteRedriven => |NoteRedriven { group, partitions }| {
         queues.base().groups.note_redriven(ctx, &group, partitions).await

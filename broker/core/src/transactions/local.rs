@@ -165,6 +165,7 @@ mod tests {
             schemas: None,
             deletes: false,
             retention_ms: None,
+            has_default_retention: false,
         }
     }
 

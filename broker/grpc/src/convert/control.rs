@@ -70,6 +70,8 @@ pub(crate) fn topic_state(s: TopicState) -> v1::TopicState {
         version: s.version(),
         partitions_without_owner: s.partitions_without_owner,
         brokers: s.brokers,
+        has_default_retention: s.topic.config.retention_ms.is_none(),
+        waits_for_queues: s.waits_for_queues,
         ownership: s.ownership.map(|ownership| v1::TopicOwnership {
             brokers: ownership
                 .partitions

@@ -25,7 +25,8 @@ fn read(queue: &ConsumerGroup) -> impl Iterator<Item = &str> {
     queue.spec.topics.iter().map(String::as_str).chain(queue.own_topic())
 }
 
-/// `find` returns the settings of a topic, which name its retention. `absence` ends the sentence about one that it lacks.
+/// `find` returns the settings of a topic, without the default retention, which waits for the queue. `absence` ends
+/// the sentence about one that it lacks.
 pub(super) fn problems(
     queue: &ConsumerGroup,
     find: &dyn Fn(&str) -> Option<TopicConfig>,

@@ -76,6 +76,8 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
         let spelled =
             |format: fn(u64) -> String| json!(value.parse().map_or_else(|_| "Unlimited".to_owned(), format));
         match key.as_str() {
+            // In a manifest it would be the topic's own, which does not wait.
+            "retention.ms" if t.waits_for_queues => None,
             "retention.ms" => retention.insert("time".to_owned(), spelled(format_millis)),
             "copies"
             | "ackQuorum"

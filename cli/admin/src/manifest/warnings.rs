@@ -61,7 +61,8 @@ pub(super) async fn of_queues(
     };
     let names = queues().flat_map(|(_, queue)| queue_checks::topics(queue)).map(str::to_owned);
     let Some(seen) = observe::visible(client, names).await? else { return Ok(()) };
-    let (defaults, mut configs) = (predict(TopicConfig::default(), &seen.defaults()), HashMap::new());
+    let defaults = TopicConfig { retention_ms: None, ..predict(TopicConfig::default(), &seen.defaults()) };
+    let mut configs = HashMap::new();
     for (_, queue) in queues().filter(|(_, queue)| queue.spec.storage.is_some()) {
         configs.insert(
             queue.group_name().to_owned(),
@@ -69,7 +70,7 @@ pub(super) async fn of_queues(
         );
     }
     for (name, topic) in seen.topics.iter().filter(|(_, topic)| topic.tombstone.is_none()) {
-        configs.insert(name.clone(), predict(TopicConfig::default(), &topic.config));
+        configs.insert(name.clone(), crate::topic::changes::stored(topic));
     }
     for spec in plans.iter().filter_map(|(_, plan)| topics::planned_spec(plan)) {
         configs.insert(spec.name, predict(defaults.clone(), &spec.config));

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, v1};
-use tidemill_topic_config::{Defaults, confirms, deleting_settings, deletions, described, predict};
+use tidemill_topic_config::{
+    Defaults, add_waiting_messages, confirms, deleting_settings, deletions, described, predict,
+};
 use tidemill_types::{TopicConfig, hold::RESTORE_HOLD, setting::sentence};
 
 /// What cannot be undone in a requested change, if anything.
@@ -18,7 +20,7 @@ pub(super) async fn irreversible(
     let page = client.control().list_topics(request).await?;
     let Some(before) = page.topics.first() else { return Ok(None) };
     let old = described(&before.config);
-    let after = predict(old.clone(), requested.iter().map(|(key, value)| (key, value)));
+    let after = predict(stored(before), requested.iter().map(|(key, value)| (key, value)));
     let named: Vec<&str> = requested.iter().map(|(key, _)| key.as_str()).collect();
     let limits = deleting_settings(&after);
     let release =
@@ -26,6 +28,15 @@ pub(super) async fn irreversible(
             .then(|| format!("this releases the hold of topic {name}, so {}", sentence(&limits)));
     let change = consequence(before, partitions.unwrap_or(0), &after, Defaults::described(&page.defaults));
     Ok(change.into_iter().chain(release).reduce(|change, release| format!("{change}; {release}")))
+}
+
+/// A topic's effective settings, without its retention if that is the brokers' default.
+pub(crate) fn stored(topic: &v1::TopicState) -> TopicConfig {
+    let mut config = described(&topic.config);
+    if topic.has_default_retention && topic.config.contains_key("retention.ms") {
+        config.retention_ms = None;
+    }
+    config
 }
 
 /// What cannot be undone if a topic gets these partitions and the configuration `after`.
@@ -39,7 +50,10 @@ pub(crate) fn consequence(
     if partitions > before.partitions {
         effects.push("the new partitions can never be removed".to_owned());
     }
-    let deleting = deletions(&described(&before.config), after, defaults);
+    let mut deleting = deletions(&described(&before.config), after, defaults);
+    if before.waits_for_queues {
+        add_waiting_messages(&mut deleting, after);
+    }
     effects.extend((!deleting.is_empty()).then(|| sentence(&deleting)));
     (!effects.is_empty()).then(|| format!("in topic {}, {}", before.name, effects.join("; ")))
 }
@@ -73,6 +87,22 @@ pub(super) fn lines(before: &v1::Topic, after: &v1::Topic, requested: &[(String,
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_longer_retention_deletes_what_the_default_kept_for_a_queue() {
+        let config = [("retention.ms".to_owned(), "100".to_owned())].into();
+        let topic = v1::TopicState {
+            config,
+            has_default_retention: true,
+            waits_for_queues: true,
+            ..v1::TopicState::default()
+        };
+        let found = |retention_ms| {
+            consequence(&topic, 0, &TopicConfig { retention_ms, ..stored(&topic) }, Defaults::new(100))
+        };
+        assert_eq!([found(None), found(Some(i64::MAX))], [None, None]);
+        assert!(found(Some(200)).unwrap().ends_with("even if they still wait in a queue"));
+    }
 
     #[test]
     fn only_more_partitions_and_deletions_are_irreversible() {

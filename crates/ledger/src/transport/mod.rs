@@ -108,6 +108,8 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// What the bookie can still write, at most `total_bytes`.
     pub free_bytes: u64,
+    /// What it can store before it refuses records. The previous release does not report it.
+    pub writable_bytes: Option<u64>,
     /// Whether it accepts essential adds, even if it is read-only.
     pub has_headroom: bool,
     /// The part of its headroom that is not kept for commits and acknowledgements.

@@ -347,6 +347,7 @@ impl Transport for Network {
         let space = DiskSpace {
             total_bytes,
             free_bytes,
+            writable_bytes: Some(0),
             has_headroom,
             spare_headroom_bytes,
             damaged_segments,

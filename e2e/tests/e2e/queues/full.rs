@@ -43,7 +43,7 @@ const SENDS: usize = 6;
 /// Messages of 1 kB in one send.
 const MESSAGES: usize = 500;
 
-fn until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(super) fn until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + LIMIT;
     loop {
         let last = is_done();
@@ -187,6 +187,11 @@ fn without_headroom_a_purge_frees_full_disks_unless_others_need_the_records() ->
     // A coordinator that is still loading gives another error first.
     let runtime = tokio::runtime::Runtime::new()?;
     until("writes are refused", || runtime.block_on(writes_are_refused(cluster.server())).map(|()| true))?;
+    until("health names the queue that keeps the most", || {
+        let health = tidemill(&["--server", &cluster.server(), "cluster", "health"], b"", LIMIT)?;
+        Ok(format!("{}{}", health.stdout, health.stderr)
+            .contains("for queue jobs: `tidemill queue purge jobs`"))
+    })?;
     assert_eq!(depth(&cluster, "pushed")?, 2);
     assert_eq!((amqp_purge(amqp, "pushed")?, depth(&cluster, "pushed")?), (2, 0));
     let before = total(&cluster, "ledgers")?;
@@ -210,7 +215,7 @@ fn without_headroom_a_purge_frees_full_disks_unless_others_need_the_records() ->
 }
 
 /// Runs a command whose arguments contain no spaces, and returns its output.
-fn cli(cluster: &Cluster, line: &str, input: &[u8]) -> Result<String> {
+pub(super) fn cli(cluster: &Cluster, line: &str, input: &[u8]) -> Result<String> {
     let line = format!("--server={} {line}", cluster.server());
     Ok(tidemill(&line.split(' ').collect::<Vec<_>>(), input, LIMIT)?.ok()?.stdout)
 }

@@ -919,8 +919,8 @@ spec:
       - alert: TidemillDiskFilling
         annotations:
           runbook_url: docs/ops/full-disks.md
-          summary: The disks of {{ $labels.member }} are more than 85 % full.
-        expr: tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
+          summary: The disks of {{ $labels.member }} will soon refuse records.
+        expr: tidemill_bookie_writable_bytes / tidemill_bookie_total_bytes < 0.1
         for: 15m
         labels:
           severity: warning

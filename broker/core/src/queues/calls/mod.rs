@@ -4,6 +4,7 @@ mod barrier;
 mod call;
 pub(super) mod changes;
 pub(super) mod dead_letters;
+mod group_offsets;
 pub(super) mod requests;
 mod responsible;
 mod rooms;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use tidemill_queue::{Action, Admission, Poll, Runs, SettleError, Update, Updated};
-use tidemill_types::{GroupName, PartitionId, SessionId, TopicId};
+use tidemill_types::{GroupName, PartitionId, SessionId, TopicId, restore::GroupOffsets};
 
 use super::{
     changes::Notice,
@@ -244,4 +244,8 @@ declare_requests! {
     /// Notes that records were redriven to a consumer group in these partitions. Requires feature level 20.
     NoteRedriven { group: GroupName, partitions: Vec<PartitionId> } -> ()
     where tag = [10], response_tag = [0], target = GroupCoordinator(group), repeatable = true
+
+    /// Returns the offsets in these topics of the groups in a partition of the offsets topic. Requires feature level 20.
+    TopicOffsets { partition: PartitionId, topics: BTreeSet<TopicId> } -> Vec<GroupOffsets>
+    where tag = [11], response_tag = [25], target = Owner(partition), repeatable = true
 }

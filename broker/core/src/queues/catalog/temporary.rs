@@ -40,6 +40,7 @@ impl Definition {
             schemas: None,
             deletes: false,
             retention_ms: None,
+            has_default_retention: false,
         };
         Self { record, options, topics: vec![topic], revision, storage: Storage::Memory(hosted) }
     }

@@ -26,6 +26,12 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Partitions that are truncated at once.
 const CONCURRENCY: usize = 16;
 
+fn cannot_truncate(topic: &Topic, why: &str) -> RequestError {
+    let topic = &topic.name;
+    let why = format!("the bookies' disks are full, and a purge cannot truncate topic {topic} because {why}");
+    RequestError::new(ErrorCode::DiskFull, why)
+}
+
 impl Coordinator {
     /// Whether a purge of this queue, which this broker coordinates, cannot store its events.
     pub(super) async fn needs_truncation(
@@ -77,6 +83,7 @@ impl Coordinator {
         // A queue that was created before this point keeps its messages.
         self.metadata.refresh_metadata(ctx).await?;
         queue.topics.iter().try_for_each(|topic| self.check_sole_reader(name, topic))?;
+        Box::pin(self.check_read_by_groups(ctx, &queue, &extents)).await?;
         let truncations: Vec<_> = extents
             .iter()
             .map(|(id, offsets)| self.truncate_for_purge(ctx, &queue, *id, offsets.end))
@@ -108,10 +115,29 @@ impl Coordinator {
         } else {
             return Ok(());
         };
-        let topic = &topic.name;
-        let why =
-            format!("the bookies' disks are full, and a purge cannot truncate topic {topic} because {why}");
-        Err(RequestError::new(ErrorCode::DiskFull, why))
+        Err(cannot_truncate(topic, &why))
+    }
+
+    async fn check_read_by_groups(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        extents: &[Extent],
+    ) -> Result<(), RequestError> {
+        let ids: Vec<PartitionId> = extents.iter().map(|(id, _)| *id).collect();
+        let groups = self.calls.slowest_groups(ctx, &ids).await;
+        for (id, offsets) in extents.iter().filter(|(_, offsets)| !offsets.is_empty()) {
+            let why = match groups.as_ref().map(|groups| groups.get(id)) {
+                Ok(Some((read, _))) if *read < signed(offsets.end) => {
+                    "a consumer group has not read it".to_owned()
+                }
+                Ok(_) => continue,
+                Err(error) => format!("it cannot find out whether a consumer group still needs it: {error}"),
+            };
+            let Some(topic) = queue.topic(id.topic) else { continue };
+            return Err(cannot_truncate(topic, &why));
+        }
+        Ok(())
     }
 
     async fn truncate_for_purge(

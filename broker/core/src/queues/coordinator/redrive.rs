@@ -184,7 +184,7 @@ impl Coordinator {
         let queue = self.catalog.stored_definition(&name).ok()?;
         let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
         let topic = same.or(queue.topics.first()).filter(|topic| !topic.compacted)?;
-        queue.options.check_timing(None, None, topic.retention_ms).ok()?;
+        queue.options.check_timing(None, None, topic.retention_for(&queue.record)).ok()?;
         let reason = Reason::Redrive { topic: topic.id, queue: headers::recipient(&name, &queue.options) };
         let bytes = record.value.as_ref().map_or(0, |body| body.len() as u64);
         let limit = queue.options.has_length_limit().then(|| queue.options.length_limit());

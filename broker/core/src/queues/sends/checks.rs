@@ -20,8 +20,11 @@ pub(super) fn check_timing(
     i: usize,
     message: &OutgoingMessage,
 ) -> Result<(), RequestError> {
-    let checked =
-        queue.options.check_timing(message.delay.map(millis), message.ttl.map(millis), topic.retention_ms);
+    let checked = queue.options.check_timing(
+        message.delay.map(millis),
+        message.ttl.map(millis),
+        topic.retention_for(&queue.record),
+    );
     checked.map_err(|e| {
         let allowed = format!("a delay of less than {} ms", e.limit_ms);
         RequestError::invalid_because(&format!("messages[{i}].delay"), &e.to_string(), &allowed)

@@ -9,6 +9,7 @@ mod dedup;
 mod dropped;
 mod fallback;
 mod idempotent;
+pub(crate) mod keepers;
 mod length;
 mod moves;
 pub(crate) mod once;

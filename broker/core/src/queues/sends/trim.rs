@@ -1,20 +1,20 @@
-//! Delete on acknowledgement: a partition's owner frees the records that no queue needs any more. It checks a partition
-//! from a change of it or of its queues until a check of the whole log has left nothing to do.
+//! Delete on acknowledgement: a partition's owner frees the records that no queue or group needs any more. It checks a
+//! partition from a change of it or of its queues until a check of the whole log has left nothing to do.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_runtime::TimerQueue;
-use tidemill_types::{Offset, PartitionId, erasure::ErasureTime, gate::Permit};
+use tidemill_types::{
+    Offset, PartitionId,
+    erasure::ErasureTime,
+    gate::{Cause, Permit},
+};
 use tokio::time::Instant;
 
 use super::{Sends, window};
-use crate::{
-    error::RequestError,
-    queues::{calls::requests::Needed, records::signed, step::step_context},
-    tenants::Origin,
-};
+use crate::{error::RequestError, metadata::Topic, queues::step::step_context, tenants::Origin};
 
 /// How often partitions with closed ledgers are checked.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -28,6 +28,8 @@ const WHOLE_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(4);
 const MAX_VISIT_PAUSE: Duration = Duration::from_secs(30);
 /// Partitions that are checked at once.
 const CONCURRENCY: usize = 4;
+/// Partitions that share one question to the coordinators of the groups.
+const BATCH: usize = 64;
 /// The limit of a check that includes the last ledger.
 const WHOLE: Offset = Offset(i64::MAX);
 
@@ -120,13 +122,16 @@ async fn round(sends: &Sends, Watched { schedules, visits }: &mut Watched) {
             && permit(sends, &log).is_some()
             && let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start(), is_full)
         {
-            checks.push(check(sends, log, limit));
+            checks.push((log, limit));
         }
     }
-    for finished in
-        stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await.iter().flatten()
-    {
-        schedules.remove(finished);
+    for batch in checks.chunks(BATCH) {
+        let done = Box::pin(check(sends, batch)).await;
+        for (log, limit) in batch {
+            if *limit == WHOLE && done.contains(&log.id()) && !is_full(sends, log) {
+                schedules.remove(&log.id());
+            }
+        }
     }
 }
 
@@ -156,37 +161,88 @@ fn permit(sends: &Sends, log: &PartitionLog) -> Option<Permit> {
     if is_saving { None } else { sends.catalog.permit_freeing(log.id().topic) }
 }
 
-/// Returns the partition if it needs no further check until the next notice.
-async fn check(sends: &Sends, log: Arc<PartitionLog>, limit: Offset) -> Option<PartitionId> {
-    let is_done = Box::pin(free(sends, &log, limit)).await.unwrap_or_else(|error| {
-        tracing::debug!(partition = %log.id(), %error, "cannot delete acknowledged records; will retry");
-        false
-    });
-    (is_done && limit == WHOLE && !is_full(sends, &log)).then(|| log.id())
+/// What the queues of a partition have settled: everything before `end` that is not `needed`.
+struct Settled {
+    log: Arc<PartitionLog>,
+    topic: Topic,
+    limit: Offset,
+    needed: Vec<Range<Offset>>,
+    end: Offset,
 }
 
-/// Returns whether a later check with this limit would free nothing more, unless something changes.
-async fn free(sends: &Sends, log: &Arc<PartitionLog>, limit: Offset) -> Result<bool, RequestError> {
+/// Checks each log up to its limit. Returns those in which a later check would free nothing more, unless something changes.
+async fn check(sends: &Sends, batch: &[(Arc<PartitionLog>, Offset)]) -> Vec<PartitionId> {
+    let failed = |id: PartitionId, error: RequestError| {
+        tracing::debug!(partition = %id, %error, "cannot delete acknowledged records; will retry");
+    };
+    let (mut done, mut found, mut questions) = (Vec::new(), Vec::new(), Vec::new());
+    for (log, limit) in batch {
+        questions.push(async move { (log.id(), Box::pin(ask_queues(sends, log, *limit)).await) });
+    }
+    for (id, result) in stream::iter(questions).buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await {
+        match result {
+            Ok(Some(settled)) => found.push(settled),
+            Ok(None) => done.push(id),
+            Err(error) => failed(id, error),
+        }
+    }
+    if found.is_empty() {
+        return done;
+    }
+    // The groups are asked last, so that a commit counts if it came before an acknowledgement.
+    let ids: Vec<PartitionId> = found.iter().map(|settled| settled.log.id()).collect();
+    let groups = sends.calls.slowest_groups(&step_context(), &ids).await;
+    let mut deletions = Vec::new();
+    for settled in found {
+        let id = settled.log.id();
+        let committed = match &groups {
+            Ok(groups) => groups.get(&id).map(|(offset, _)| *offset),
+            Err(error) => {
+                tracing::debug!(partition = %id, %error, "cannot ask the groups, so any may need the records");
+                Some(Offset(0))
+            }
+        };
+        deletions.push(async move { (id, Box::pin(free(sends, settled, committed)).await) });
+    }
+    for (id, result) in stream::iter(deletions).buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await {
+        match result {
+            Ok(is_done) => done.extend(is_done.then_some(id)),
+            Err(error) => failed(id, error),
+        }
+    }
+    done
+}
+
+/// `None` if the topic has no queue, or no longer deletes on acknowledgement.
+async fn ask_queues(
+    sends: &Sends,
+    log: &Arc<PartitionLog>,
+    limit: Offset,
+) -> Result<Option<Settled>, RequestError> {
     let (ctx, id) = (&step_context(), log.id());
     // A queue that was created before this point keeps everything that it has not read.
     sends.metadata.refresh_metadata(ctx).await?;
     let Some(name) =
         sends.metadata.live_topic_name(id.topic).filter(|_| sends.catalog.deletes_on_ack(id.topic))
     else {
-        return Ok(true);
+        return Ok(None);
     };
-    let (topic, readers) = (sends.metadata.topic(&name)?, sends.catalog.queues_of_topic(&name));
-    if readers.is_empty() {
-        return Ok(true);
-    }
-    let failed = |e| sends.ownership.read_error(&topic, id, &e);
-    let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
-    for queue in &readers {
-        let (runs, from) = sends.calls.call_queue(ctx, queue, Needed(id)).await?;
-        needed.extend(runs.ranges().map(|run| signed(run.start)..signed(run.end)));
-        end = end.min(signed(from));
-    }
+    let (topic, end) = (sends.metadata.topic(&name)?, log.high_watermark().min(limit));
+    let queues = sends.unsettled(ctx, id, Cause::Acknowledgement).await?;
+    let Some(from) = queues.iter().map(|queue| queue.from).min() else { return Ok(None) };
+    let needed = queues.into_iter().flat_map(|queue| queue.runs).collect();
+    Ok(Some(Settled { log: log.clone(), topic, limit, needed, end: end.min(from) }))
+}
+
+/// `committed` is the position of the slowest group. Returns whether a later check with this limit would free nothing more,
+/// unless something changes.
+async fn free(sends: &Sends, settled: Settled, committed: Option<Offset>) -> Result<bool, RequestError> {
+    let Settled { ref log, topic, limit, needed, mut end } = settled;
+    let failed = |e| sends.ownership.read_error(&topic, log.id(), &e);
     let unneeded_end = end;
+    if let Some(committed) = committed.filter(|committed| *committed < end) {
+        end = end.min(sends.kept_for_group(log, committed).await.map_err(failed)?);
+    }
     // A new owner rebuilds the deduplication window from the log.
     if let Some(window_ms) = sends.catalog.longest_window(&topic) {
         let since_ms = sends.node.now_ms().saturating_sub_unsigned(window_ms);

@@ -229,3 +229,16 @@ async fn a_redrive_leaves_messages_that_the_destination_could_never_deliver() {
     assert_eq!(p.a.stats("q").await.delayed, 1);
     p.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_retention_of_the_topic_itself_limits_a_queue() {
+    let p = Pair::start().await;
+    p.a.create_topic("events", &[]).await;
+    p.a.create("q", &[(keys::TOPICS, "events"), (keys::DELETION_PROTECTION, "true")]).await;
+    let delay = Some(Duration::from_hours(10 * 24));
+    p.a.send_all("q", vec![OutgoingMessage { delay, ..message("after the default retention") }]).await;
+    let longer = p.b.alter_topic("events", None, &[("retention.ms", "2592000000")]).await.unwrap_err();
+    assert!(longer.is_protected() && longer.to_string().contains("still wait in a queue"), "{longer}");
+    p.b.alter_topic("events", None, &[("retention.ms", "-1")]).await.unwrap();
+    p.stop().await;
+}

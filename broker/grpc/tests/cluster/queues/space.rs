@@ -1,8 +1,9 @@
 //! Space comes back in the state topic and in topics that delete on acknowledgement.
 
-use tidemill_broker_core::api::{Isolation, LedgerQuery, OffsetQuery};
+use tidemill_broker_core::api::{CommitRequest, Isolation, LedgerQuery, OffsetQuery, PartitionRef};
+use tidemill_group::Committed;
 use tidemill_partition_log::OffsetSpec;
-use tidemill_types::Epoch;
+use tidemill_types::{Epoch, GroupName};
 
 use super::*;
 
@@ -76,5 +77,46 @@ async fn acknowledged_records_are_deleted_also_after_a_stuck_message() {
     assert_eq!(p.a.receive("q", 10).await, []);
     p.a.settle_all("slow", &stuck, Settlement::Acknowledge).await;
     eventually("the rest to go", async || log_start(&p, "q").await.filter(|start| *start > 1)).await;
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acknowledged_records_stay_until_a_group_has_read_them() {
+    let p = Pair::start().await;
+    let topic_config = [("roll.bytes".to_owned(), "1048576".to_owned())].into();
+    let queue = QueueSpec { topic_config, ..spec("q", &[LONG]) };
+    p.a.core.queues().admin().create_queue(&ctx(), queue).await.unwrap();
+    let large = "x".repeat(600 << 10);
+    for _ in 0..6 {
+        p.a.send("q", &[&large]).await;
+    }
+    let commit = async |offset| {
+        let partition = PartitionRef { topic: "q".into(), topic_id: None, partition: 0 };
+        let offsets = vec![(partition, Committed { offset, ..Committed::default() })];
+        let request = CommitRequest { group: GroupName::new("g").unwrap(), member: None, number: 0, offsets };
+        eventually("a commit", async || {
+            for node in [&p.a, &p.b] {
+                if let Ok([Ok(_)]) =
+                    node.core.groups().commit_offsets(&ctx(), request.clone()).await.as_deref()
+                {
+                    return Some(());
+                }
+            }
+            None
+        })
+        .await;
+    };
+    commit(1).await;
+    let mut messages = Vec::new();
+    for _ in 0..6 {
+        messages.push(p.b.next("q").await);
+    }
+    p.b.settle_all("q", &messages, Settlement::Acknowledge).await;
+    let start_after = async |old| {
+        eventually("records to go", async || log_start(&p, "q").await.filter(|start| *start > old)).await
+    };
+    assert_eq!(start_after(0).await, 1);
+    commit(2).await;
+    assert_eq!(start_after(1).await, 2);
     p.stop().await;
 }

@@ -72,7 +72,7 @@ impl Source<'_> {
             Self::Topic { topic, is_new } => {
                 let cluster = if is_new { clusters.after(topic) } else { clusters.before(topic) };
                 // An invalid Topic has a finding of its own.
-                predict(TopicConfig::default(), &topics::applied(topic, cluster).unwrap_or_default().config)
+                crate::topic::changes::stored(&topics::applied(topic, cluster).unwrap_or_default())
             }
         }
     }

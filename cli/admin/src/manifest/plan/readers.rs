@@ -52,6 +52,17 @@ impl<'a> Readers<'a> {
         self.reading.get(&key(topic, topic.topic_name())).cloned().unwrap_or_default().into_iter()
     }
 
+    /// The queues of a topic, without those that the same change creates, which may come after the topic's update.
+    pub(super) fn existing_queues(
+        &self,
+        topic: &Topic,
+    ) -> impl Iterator<Item = &'a Item<ConsumerGroup>> + use<'a> {
+        let old = &self.groups.old;
+        self.of(topic).filter(move |item| {
+            item.object.spec.mode != GroupMode::Stream && old.contains_key(&item.origin.id)
+        })
+    }
+
     /// Why brokers would refuse to give `topic` the state `after`. A test compares this with a real cluster.
     pub(super) fn refusal(
         &self,
@@ -80,11 +91,12 @@ impl<'a> Readers<'a> {
             [before, after].iter().all(|t| t.config.get("delete.on.ack").is_some_and(|v| v == "true"));
         let keeps_less = deletes_on_ack
             && before.config.get("cleanup.policy") == after.config.get("cleanup.policy")
-            && deleted_records(before, after).iter().any(|deletion| deletion.key.starts_with("retention."));
-        // A queue that the same change creates may come after the topic's update.
-        for queue in
-            self.of(topic).filter(is_queue).filter(|queue| self.groups.old.contains_key(&queue.origin.id))
-        {
+            && deleted_records(before, after).iter().any(|deletion| match deletion.key {
+                // The default retention waits for the queues.
+                "retention.ms" => !after.has_default_retention,
+                key => key.starts_with("retention."),
+            });
+        for queue in self.existing_queues(topic) {
             let options = delivery(queue);
             let deduplicates = options.dedup_window.is_some()
                 || options.dedup_by_content == Some(true)

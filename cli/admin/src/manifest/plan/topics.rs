@@ -8,7 +8,7 @@ use tidemill_crd::{
     plan::{ClusterGate, TopicAction, TopicObject, TopicPlan, plan_topic},
     wire,
 };
-use tidemill_topic_config::{Defaults, deletions, predict};
+use tidemill_topic_config::{Defaults, add_waiting_messages, deletions, predict};
 use tidemill_types::{
     TopicConfig,
     protection::{DELETE_ON_ACK, TOPIC_KEY},
@@ -27,7 +27,7 @@ use super::{
     readers::Readers,
     steps::{self, Step},
 };
-use crate::manifest::topics::planned_spec;
+use crate::{manifest::topics::planned_spec, topic::changes::stored};
 
 pub(super) fn plan(
     routes: &Routes<'_>,
@@ -95,8 +95,15 @@ fn applied_with(
         ("retention.ms".to_owned(), default_retention_ms(cluster).max(floor_ms.unwrap_or(0)).to_string()),
     ]);
     config.extend(floor_ms.map(|_| (TOPIC_KEY.to_owned(), true.to_string())));
+    let has_default_retention = !spec.config.contains_key("retention.ms");
     config.extend(spec.config);
-    Some(v1::TopicState { name: spec.name, partitions: spec.partitions, config, ..claimed() })
+    Some(v1::TopicState {
+        name: spec.name,
+        partitions: spec.partitions,
+        config,
+        has_default_retention,
+        ..claimed()
+    })
 }
 
 fn apply(
@@ -144,7 +151,11 @@ fn apply(
         return;
     };
     let settings = differences(&before.config, &after.config);
-    let deleting = deleted_records(&before, &after);
+    let mut deleting = deleted_records(&before, &after);
+    let waited = before.has_default_retention && stored(&before).cleanup.policy.deletes();
+    if waited && readers.existing_queues(&new.object).next().is_some() {
+        add_waiting_messages(&mut deleting, &stored(&after));
+    }
     if !deleting.is_empty() {
         let (effect, message) =
             protection::deletion(protected.of_topic(new, &before, &after), sentence(&deleting));

@@ -177,6 +177,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
     (is_expected && info.total_bytes > 0).then_some(DiskSpace {
         total_bytes: info.total_bytes,
         free_bytes: info.free_bytes.min(info.total_bytes),
+        writable_bytes: info.writable_bytes,
         has_headroom: info.has_headroom,
         spare_headroom_bytes: info.spare_headroom_bytes,
         damaged_segments: info.damaged_segments,

@@ -38,7 +38,8 @@ impl Eraser<'_> {
         {
             return Ok(false);
         }
-        let to = appended_until(&*handle, expired_at, log_start).await?;
+        let expired = appended_until(&*handle, expired_at, log_start).await?;
+        let to = ctx.needed_from(log.id(), &topic).await.map_or(expired, |needed| needed.min(expired));
         if log.retention().advance_log_start(to, permit).await? <= log_start {
             return Ok(false);
         }

@@ -29,6 +29,8 @@ use crate::{
 /// Minimum time between two runs for one partition.
 const INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(10);
+/// The longest time until the queues that keep expired records are asked again. A short retention shortens it.
+const MAX_QUEUE_PAUSE: Duration = Duration::from_secs(30);
 
 /// What retention remembers between runs.
 #[derive(Default)]
@@ -40,6 +42,8 @@ struct Schedule {
     /// Monotonic time in milliseconds, which takes half the memory of a `Duration`.
     not_before_ms: u64,
     kept: Summary,
+    /// While a queue keeps expired records: when to ask it again, in seconds of monotonic time. Otherwise 0.
+    ask_queues_at_s: u32,
     /// No ledger before this offset is left to reclaim.
     reclaimed_to: Offset,
     /// The log start at which nothing more could be freed on full disks.
@@ -87,6 +91,7 @@ impl<'a> Retention<'a> {
             return false;
         }
         schedule.running = self.may_have_expired(schedule.kept)
+            || self.must_ask_queues(schedule.ask_queues_at_s, now)
             || self.can_reclaim(schedule.reclaimed_to)
             || self.can_drop(schedule.dropped_to);
         if schedule.running {
@@ -118,6 +123,23 @@ impl<'a> Retention<'a> {
             self.owner.maintain_at(Deadline::Confirmed(at));
         }
         may_have_expired
+    }
+
+    /// If it is too early, it asks for maintenance at that time.
+    fn must_ask_queues(&self, at_s: u32, now: Duration) -> bool {
+        let at = Duration::from_secs(at_s.into());
+        if now < at {
+            self.owner.maintain_at(Deadline::Boot(at));
+        }
+        at_s > 0 && now >= at
+    }
+
+    /// Nothing announces that a queue has settled its oldest message, so a run that waits for one plans the next.
+    fn note_waiting(&self, is_waiting: bool) {
+        let ctx = &self.owner.ctx;
+        let at = ctx.clock.boottime() + (ctx.config.retention / 4).clamp(INTERVAL, MAX_QUEUE_PAUSE);
+        let at_s = u32::try_from(at.as_secs()).unwrap_or(u32::MAX);
+        self.schedule.lock().ask_queues_at_s = if is_waiting { at_s } else { 0 };
     }
 
     fn can_reclaim(&self, reclaimed_to: Offset) -> bool {
@@ -193,7 +215,9 @@ impl<'a> Retention<'a> {
             .collect();
         let open = self.appender.open_ledger();
         let open = open.map(|o| OpenPiece { base: o.base, bytes: o.bytes, has_state: o.has_snapshot });
-        let (rule, from) = (self.rule(), self.chain.log_start());
+        let (topic, from) = (self.appender.config(), self.chain.log_start());
+        let mut rule = self.owner.ctx.retention_rule(&topic);
+        let mut has_asked = false;
         let end_of = |p: &Piece| Offset(p.base.0.saturating_add_unsigned(p.records));
         let (closed_end, clock) = (pieces.last().map_or(from, end_of), &self.owner.ctx.clock);
         let look =
@@ -218,9 +242,16 @@ impl<'a> Retention<'a> {
                         stamp_ms
                     });
                 }
+                Decision::TrimTo(_) | Decision::OpenFirst if !has_asked => {
+                    has_asked = true;
+                    rule.needed_from = self.owner.ctx.needed_from(self.owner.id, &topic).await;
+                }
                 Decision::TrimTo(to) => break to,
                 Decision::OpenFirst => break self.without_new_ledger(&unfolded.view, &pieces).await?,
-                Decision::Keep => return Ok(Some(Summary::of(view, &pieces, rule))),
+                Decision::Keep => {
+                    self.note_waiting(rule.needed_from.is_some());
+                    return Ok(Some(Summary::of(view, &pieces, rule)));
+                }
             }
         };
         if to.min(self.appender.last_stable_offset()) > from

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use tidemill_crd::{Cluster, GROUP, Topic, VERSION, cluster::WhenDeleted, validation};
-use tidemill_topic_config::{described, predict};
+use tidemill_topic_config::{add_waiting_messages, described, predict};
 use tidemill_types::{TopicConfig, protection::TOPIC_KEY, setting::sentence, units::Unit};
 
 use super::{
@@ -72,6 +72,7 @@ fn follow_defaults(
     // `topicDefaults` apply only to Topic objects, and the brokers' default applies to all topics.
     let of_objects = sides.map(|(cluster, retention)| defaults(Some(&cluster.object), retention));
     let of_others = sides.map(|(_, retention)| defaults(None, retention));
+    let own_after = defaults(Some(&new.object), None);
     let declared = comparison.manifests.topics.new.values().filter(|item| comparison.includes(&item.object));
     let declared: BTreeSet<&str> = declared.map(|item| item.object.topic_name()).collect();
     let (mut measures, mut reasons) = (Vec::new(), BTreeSet::new());
@@ -91,7 +92,10 @@ fn follow_defaults(
                 after.retention_bytes = default.retention_bytes;
             }
         }
-        let deleting = topics::deleted(live, &after);
+        let mut deleting = topics::deleted(live, &after);
+        if live.waits_for_queues && live.claim.is_some() {
+            add_waiting_messages(&mut deleting, &own_after);
+        }
         if !deleting.is_empty() {
             measures.push(Measure::topic(live, Part::of(&deleting, &after)));
             reasons.insert(sentence(&deleting));

@@ -8,7 +8,7 @@ use tidemill_crd::{
     plan::{Claim, TopicAction, TopicObject, TopicObserved, TopicPlan, owner, plan_topic},
     wire,
 };
-use tidemill_topic_config::{Defaults, deletions, described, predict};
+use tidemill_topic_config::{Defaults, add_waiting_messages, deletions, described, predict};
 use tidemill_types::{
     TopicConfig,
     protection::{QUEUE_KEY, TOPIC_KEY},
@@ -149,13 +149,15 @@ fn apply(
     }
     let Some(mut settings) = desired(&new.object, cluster) else { return };
     // A Cluster outside the manifests keeps its defaults, so what the topic has from them stays.
-    let mut knows_limits = true;
+    let (mut knows_limits, mut inherits_default) = (true, false);
     if cluster.is_none()
         && let Some(before) = holder.and_then(|old| desired(&old.object, None))
     {
         knows_limits = !before.contains_key("retention.bytes") || settings.contains_key("retention.bytes");
         for key in INHERITED.into_iter().filter(|key| !before.contains_key(*key)) {
-            if let Some(value) = live.config.get(key) {
+            if key == "retention.ms" && live.has_default_retention {
+                inherits_default = true;
+            } else if let Some(value) = live.config.get(key) {
                 settings.entry(key.to_owned()).or_insert_with(|| value.clone());
             }
         }
@@ -164,7 +166,7 @@ fn apply(
         let message = "the cluster already has this change, so it cannot show what the takeover has deleted";
         seen.add(&new.origin, Effect::NotChecked, Role::Separate(message.to_owned()));
     }
-    if cluster.is_some() || (knows_limits && settings.contains_key("retention.ms")) {
+    if cluster.is_some() || (knows_limits && (settings.contains_key("retention.ms") || inherits_default)) {
         seen.known.insert(new.origin.id.clone());
     }
     if live.claim.is_none() {
@@ -179,9 +181,12 @@ fn apply(
             comparison.state.retention_ms.map(|ms| described(&live.config).default_retention_ms(ms));
         default_ms = default_ms.max(floor_ms.and_then(|ms| i64::try_from(ms).ok()));
     }
-    let mut after = predict(TopicConfig::default(), &settings);
-    after.retention_ms = after.retention_ms.or(default_ms);
-    let deleting = deleted(live, &after);
+    let own = predict(TopicConfig::default(), &settings);
+    let after = TopicConfig { retention_ms: own.retention_ms.or(default_ms), ..own.clone() };
+    let mut deleting = deleted(live, &after);
+    if live.waits_for_queues {
+        add_waiting_messages(&mut deleting, &own);
+    }
     if deleting.is_empty() {
         // Counting every topic that does not change would cost a request for each.
         if holder.is_none_or(|old| old.spec != new.spec) {

@@ -19,7 +19,7 @@ fn own_topic(name: &str) -> Value {
 #[test]
 fn each_wrong_combination_is_reported_once() {
     let to = |dead: &str| queue("jobs", json!({"storage": {}, "delivery": {"deadLetterTopic": dead}}));
-    let expiring = topic("data/jobs", json!({"deleteOnAck": true}));
+    let expiring = topic("data/jobs", json!({"deleteOnAck": true, "retention": {"time": "7d"}}));
     let by_key =
         json!({"storage": {}, "delivery": {"deadLetterExchange": "", "deadLetterRoutingKey": "dead"}});
     for (objects, expected) in [
@@ -28,11 +28,19 @@ fn each_wrong_combination_is_reported_once() {
         (vec![to("dead"), own_topic("dead")], &[Advice, Created, Created]),
         (vec![queue("jobs", json!({}))], &[UnknownReference, Created]),
         (vec![queue("jobs", json!({})), expiring], &[Advice, Created, Created]),
+        (vec![queue("jobs", json!({})), topic("data/jobs", json!({}))], &[Created, Created]),
         (vec![queue("jobs", by_key)], &[UnknownReference, Created]),
     ] {
         check(&[], &objects, expected);
         check(&objects, &objects, &[]);
     }
+}
+
+#[test]
+fn a_retention_of_its_own_ends_the_wait_for_a_queue() {
+    let with = |spec: Value| [topic("data/jobs", spec), queue("jobs", json!({}))];
+    check(&with(json!({})), &with(json!({"retention": {"time": "30d"}})), &[RecordsDeleted, Advice]);
+    check(&with(json!({})), &with(json!({"retention": {"time": "Unlimited"}})), &[Updated]);
 }
 
 #[test]
