@@ -12,14 +12,19 @@ use crate::{
     topic_config,
 };
 
-/// [`tidemill_kafka_client::settings::copy`], with the replication clamped to what the cluster can hold.
+/// [`tidemill_kafka_client::settings::copy`], with the replication clamped to what the cluster can hold. A default retention
+/// stays a default if this cluster has the same, so that it waits for the topic's queues after a promotion.
 pub(super) fn copy(
     base: &TopicConfig,
     settings: &[SourceSetting],
     broker: &BrokerConfig,
     differences: &mut SettingDifferences,
 ) -> Result<TopicConfig, FieldError> {
-    let config = tidemill_kafka_client::settings::copy(base, settings, differences)?;
+    let mut config = tidemill_kafka_client::settings::copy(base, settings, differences)?;
+    let is_explicit = settings.iter().any(|setting| setting.key == "retention.ms" && setting.is_explicit);
+    if !is_explicit && config.retention_ms == i64::try_from(broker.retention_ms).ok() {
+        config.retention_ms = None;
+    }
     Ok(TopicConfig { replication: broker.clamp(config.replication), ..config })
 }
 
@@ -90,6 +95,16 @@ pub(super) mod tests {
             assert_eq!((effective.get(key).map(String::as_str), skipped.len()), (shown, 0), "{key}={given}");
         }
         assert_eq!(copied(&TopicConfig::default(), &[(POLICY, "")]).0["retention.ms"], "-1");
+    }
+
+    #[test]
+    fn a_default_retention_that_both_clusters_have_stays_a_default() {
+        let broker = BrokerConfig { retention_ms: 3_600_000, ..BrokerConfig::default() };
+        let stored = |explicit: &[(&str, &str)]| {
+            let differences = &mut SettingDifferences::default();
+            copy(&TopicConfig::default(), &settings(explicit), &broker, differences).unwrap().retention_ms
+        };
+        assert_eq!([stored(&[]), stored(&[("retention.ms", "3600000")])], [None, Some(3_600_000)]);
     }
 
     #[test]
