@@ -89,7 +89,7 @@ impl Sends {
         committed: Offset,
     ) -> Result<Offset, FetchError> {
         let first = committed.max(log.log_start());
-        match self.default_expiry_ms() {
+        match self.default_expiry_ms(log.id()) {
             Some(expired_ms) if is_appended_by(log, first, expired_ms).await? => {
                 Ok(window::appended_after(log, expired_ms).await?.max(first))
             }
@@ -98,9 +98,13 @@ impl Sends {
     }
 
     /// The append time up to which records are surely older than the default retention.
-    fn default_expiry_ms(&self) -> Option<i64> {
+    fn default_expiry_ms(&self, id: PartitionId) -> Option<i64> {
         let passed_ms = self.ownership.logs().meta.confirmed_time_ms()?;
-        Some(passed_ms.saturating_sub_unsigned(self.node.config().retention_ms))
+        let topic = self.metadata.mirror().table().topic(id.topic)?.clone();
+        Some(
+            passed_ms
+                .saturating_sub_unsigned(topic.config.default_retention_ms(self.node.config().retention_ms)),
+        )
     }
 
     /// The reader without which the partition would be much smaller, if there is one.
@@ -122,7 +126,7 @@ impl Sends {
                 slowest = slowest.min((offset.max(log.log_start()), Keeper::Group(group)));
             }
             slowest.0.0 <= log.log_start().0.midpoint(log.high_watermark().0)
-        } else if let Some(expired_ms) = self.default_expiry_ms()
+        } else if let Some(expired_ms) = self.default_expiry_ms(log.id())
             && topic.deletes
             && topic.has_default_retention
         {
