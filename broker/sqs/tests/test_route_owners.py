@@ -294,7 +294,8 @@ def test_a_route_under_rabbitmqs_permissions_stops_only_for_a_denial(server):
     host.permit(user, configure="", write="", read="^bound$")
     host.cli("exchange publish @events delivered")
     host.cli("user alter @app --deny read:exchange:@events")
-    host.cli("exchange publish @events denied")
+    with pytest.raises(AssertionError, match="reached no queue"):
+        host.cli("exchange publish @events denied")
     assert bodies(host.queue("bound").take(1)) == ["delivered"]
     assert json.loads(host.cli("queue describe @bound -o json"))["dropped"] == 1
     host.cli("user delete @app --yes")

@@ -127,9 +127,11 @@ def test_a_filter_on_the_body(cluster, sns, topic, create):
     assert (attributes["FilterPolicy"], attributes["FilterPolicyScope"]) == (policy, "MessageBody")
 
     paid = '{"order": {"state": "paid"}}'
-    for text in [paid, '{"order": {"state": "new"}}', "paid"]:
+    texts = [paid, '{"order": {"state": "new"}}', "paid"]
+    for text in texts:
         sns.publish(TopicArn=topic, Message=text)
-        cluster.cli("exchange", "publish", topic.removeprefix(PREFIX), text)
+    with pytest.raises(CheckError, match="2 messages reached no queue"):
+        cluster.cli("exchange", "publish", topic.removeprefix(PREFIX), *texts)
     assert drain(queue) == [paid, paid]
 
     change("FilterPolicy", '{"a": ["x"]}')

@@ -83,12 +83,15 @@ fn yaml(value: &Value) -> Result<(), CliError> {
     output::write(serde_saphyr::to_string(value).map_err(|e| CliError::internal("output", e))?.as_bytes())
 }
 
+/// A longer cell is printed whole, but does not widen the other rows.
+const MAX_PADDED: usize = 1_000;
+
 /// Left-aligned columns, two spaces apart, with control characters escaped.
 pub fn columns(heads: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut all: Vec<Vec<String>> = vec![heads.iter().map(|h| (*h).to_owned()).collect()];
     all.extend(rows.into_iter().map(|row| row.iter().map(|cell| escape(cell).into_owned()).collect()));
     let width = |i: usize| all.iter().filter_map(|r| r.get(i)).map(|c| c.chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..heads.len()).map(width).collect();
+    let widths: Vec<usize> = (0..heads.len()).map(|i| width(i).min(MAX_PADDED)).collect();
     let mut out = String::new();
     for row in all.iter().skip(usize::from(HEADERS_HIDDEN.load(Ordering::Relaxed))) {
         let mut line = String::new();

@@ -19,14 +19,14 @@ use tidemill_cli_common::{
     progress::{Progress, count, per_second, span},
 };
 use tidemill_client::{
-    Client, ConsumedBatch, ErrorCode, Event, GapKind, GroupConsumerConfig, HeaderRef, Pipeline,
-    PipelineEvent, SendRecord, TopicHandle, TopicPartition, TransactionConfig, TransactionError,
+    Client, ConsumedBatch, Event, GapKind, GroupConsumerConfig, HeaderRef, Pipeline, PipelineEvent,
+    SendRecord, TopicHandle, TopicPartition, TransactionConfig, TransactionError,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     ends::{current_ends, refuse_recreated},
-    events::{gap_text, trouble},
+    events::{Missed, gap_text, trouble},
     produce::{ProducerArgs, warn_of_recreation},
     transactions::{parse_timeout, transaction_failed},
 };
@@ -99,13 +99,7 @@ async fn copy(
         let (rate, target) = (count(per_second(n, took)), &args.target);
         output::note(&format!("{} records copied to {target} in {} ({rate}/s)", count(n), span(took)));
     }
-    result?;
-    if copier.lost {
-        let error = CliError::new(copier.what, "some offsets of the source are lost", ErrorCode::DataLoss);
-        return Err(
-            error.help("the gaps are listed above; `tidemill admin partition describe` shows the ledgers")
-        );
-    }
+    copier.missed.finish(&copier.what, result)?;
     if stop.is_cancelled() { Err(CliError::quiet(Exit::Interrupted)) } else { Ok(()) }
 }
 
@@ -121,7 +115,7 @@ struct Copier<'a> {
     /// Records in the open transaction.
     pending: u64,
     copied: Arc<AtomicU64>,
-    lost: bool,
+    missed: Missed,
 }
 
 impl<'a> Copier<'a> {
@@ -151,7 +145,7 @@ impl<'a> Copier<'a> {
             ends,
             pending: 0,
             copied: Arc::default(),
-            lost: false,
+            missed: Missed::default(),
         })
     }
 
@@ -190,7 +184,7 @@ impl<'a> Copier<'a> {
                 self.send(&batch, sources == self.target.partitions()).await.map_err(|e| self.failed(&e))?;
             }
             PipelineEvent::Read(Event::Gap(gap)) if gap.kind != GapKind::Compacted => {
-                self.lost |= gap.kind == GapKind::DataLoss;
+                self.missed.add(&gap);
                 output::note(&gap_text(&gap));
             }
             PipelineEvent::Read(event) => trouble(event).map_err(|e| {

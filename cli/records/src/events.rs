@@ -1,6 +1,9 @@
 //! Messages for the events of a consumer that are not records.
 
-use tidemill_cli_common::{error::CliError, output};
+use tidemill_cli_common::{
+    error::{CliError, Exit},
+    output,
+};
 use tidemill_client::{ErrorCode, Event, Gap, GapKind};
 
 /// What is said about a gap.
@@ -11,6 +14,45 @@ pub fn gap_text(gap: &Gap) -> String {
         GapKind::DataLoss => "lost",
     };
     format!("gap: {}: offsets {} to {} were {why}", gap.source, gap.from, gap.to.saturating_sub(1))
+}
+
+/// The offsets that a reader should have got, and that were gone.
+#[derive(Debug, Default)]
+pub(crate) struct Missed {
+    lost: u64,
+    trimmed: u64,
+}
+
+impl Missed {
+    /// Counts a gap. Compaction removes only records that were replaced, so its gaps do not count.
+    pub(crate) fn add(&mut self, gap: &Gap) {
+        let count = match gap.kind {
+            GapKind::DataLoss => &mut self.lost,
+            GapKind::Trimmed => &mut self.trimmed,
+            GapKind::Compacted => return,
+        };
+        *count = count.saturating_add(gap.to.abs_diff(gap.from));
+    }
+
+    /// The result of the command `what`. A group meets a gap only once, so the ordinary ways to end must not hide it.
+    pub(crate) fn finish(&self, what: &str, result: Result<(), CliError>) -> Result<(), CliError> {
+        let missed = match (self.lost, self.trimmed) {
+            (0, 0) => return result,
+            (0, trimmed) => {
+                let why = format!("{trimmed} offsets were deleted before they were read");
+                CliError::new(what, why, ErrorCode::Trimmed)
+                    .help("the gaps are listed above; read sooner, or raise the topic's retention")
+            }
+            (lost, _) => CliError::new(what, format!("{lost} offsets are lost"), ErrorCode::DataLoss)
+                .help("the gaps are listed above; `tidemill admin partition describe` shows the ledgers"),
+        };
+        match result {
+            Err(error) if error.exit == Exit::TimedOut => output::error(&error),
+            Err(error) if error.exit != Exit::Done => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+        Err(missed)
+    }
 }
 
 /// What an event that is neither records nor a gap comes to: an error, or a note when the client goes on trying.
@@ -44,6 +86,20 @@ mod tests {
 
     fn source() -> TopicPartition {
         TopicPartition { topic: "t".into(), partition: 3 }
+    }
+
+    #[test]
+    fn only_missed_records_change_the_exit_code() {
+        let mut missed = Missed::default();
+        let mut exits_after = |kind| {
+            missed.add(&Gap { source: source(), kind, from: 2, to: 5 });
+            let results = [Exit::Done, Exit::Interrupted].map(|exit| Err(CliError::quiet(exit)));
+            let exit = |result| missed.finish("consume", result).err().map_or(0, |error| error.exit as u8);
+            [Ok(())].into_iter().chain(results).map(exit).collect::<Vec<_>>()
+        };
+        assert_eq!(exits_after(GapKind::Compacted), [0, 0, 130]);
+        assert_eq!(exits_after(GapKind::Trimmed), [3, 3, 130]);
+        assert_eq!(exits_after(GapKind::DataLoss), [1, 1, 130]);
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub struct PublishArgs {
     /// Priority, 0 to 255. Queues deliver higher priorities first, up to their own maximum.
     #[arg(long, default_value_t = 0)]
     priority: u8,
-    /// Fail if a message reaches no queue or topic, instead of printing a warning.
+    /// Stop early if a message reaches no queue or topic. Without this, the others are published before the command fails.
     #[arg(long)]
     mandatory: bool,
     /// Keep every byte of each line. Without this, byte order marks and the CR of CRLF are removed, and UTF-16 is
@@ -90,12 +90,14 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: PublishArgs) -> Result
         if !global.quiet && (result.is_ok() || stored > 0) {
             output::note(&format!("exchange {}: {stored} messages stored", args.name));
         }
-        if unroutable > 0 {
-            output::note(&format!(
-                "warning: {unroutable} messages reached no queue or topic, and were not stored"
-            ));
+        if unroutable == 0 {
+            return result;
         }
-        result
+        let why = format!("{unroutable} messages reached no queue or topic, and were not stored");
+        if result.is_err() {
+            output::note(&format!("warning: {why}"));
+        }
+        result.and(Err(publisher.unroutable_error(&why)))
     })
 }
 
@@ -152,7 +154,7 @@ impl Publisher<'_> {
                 }
                 Ok(_) => {
                     self.unroutable += 1;
-                    self.args.mandatory.then(|| self.unroutable_error())
+                    self.args.mandatory.then(|| self.unroutable_error("it reached no queue or topic"))
                 }
                 Err(e) => Some(failed(&e)),
             };
@@ -161,14 +163,10 @@ impl Publisher<'_> {
         first_error.map_or(Ok(()), Err)
     }
 
-    fn unroutable_error(&self) -> CliError {
+    fn unroutable_error(&self, why: &str) -> CliError {
         let name = &self.args.name;
-        CliError::new(
-            format!("publish to exchange {name}"),
-            "it reached no queue or topic",
-            ErrorCode::UnknownQueue,
-        )
-        .help(format!("`tidemill exchange route {name} KEY -o wide` shows how a key is routed"))
+        CliError::new(format!("publish to exchange {name}"), why, ErrorCode::UnknownQueue)
+            .help(format!("`tidemill exchange route {name} KEY -o wide` shows how a key is routed"))
     }
 
     fn at(&self, number: usize, error: CliError) -> CliError {

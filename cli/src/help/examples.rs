@@ -88,7 +88,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("group list", ""),
     ("group describe", "billing"),
     ("group alter", "billing --offsets-retention 30d"),
-    ("group reset", "billing --to 2026-01-31 --rewind-only --execute"),
+    ("group reset", "billing --to 2026-01-31 --execute"),
     ("group dead-letter", "billing --topic orders --partition 3 --offset 1042"),
     ("group delete", "billing"),
     ("group delete-offsets", "billing --topic orders"),

@@ -48,6 +48,9 @@ fn manifests_manage_their_own_bindings_and_no_others() -> Result<()> {
 
     cli(&cluster, "exchange publish logs --key-separator :", "shop.info:1\nshop.error:2\n")?.ok()?;
     assert_eq!(stdout(&cluster, "queue receive logs-errors --max 9 --wait 60s --ack -o value")?, "2\n");
+    stdout(&cluster, "exchange create unbound")?;
+    fails(&cluster, "exchange publish unbound a b", "", 3, "2 messages reached no queue or topic")?;
+    stdout(&cluster, "exchange delete unbound")?;
     fails(&cluster, "exchange publish nothing x", "", 3, "tidemill exchange create")?;
 
     stdout(&cluster, "exchange bind logs --queue logs-errors --key *.fatal")?;

@@ -60,9 +60,13 @@ pub enum GroupCommand {
         /// partition. [default: required without --to]
         #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to")]
         shift_by: Option<i64>,
-        /// Leave a partition as it is if the reset would move it forward, so that no unprocessed record is skipped.
+        /// Leave a partition as it is if the reset would move it forward, so that no unprocessed record is skipped. A reset
+        /// to a time does that without this flag.
         #[arg(long)]
         rewind_only: bool,
+        /// Let a reset to a time also move partitions forward, past records that the group has not processed.
+        #[arg(long, conflicts_with = "rewind_only")]
+        allow_skip: bool,
         /// Apply the change instead of showing the plan. On a terminal, this asks for confirmation.
         #[arg(long)]
         execute: bool,
@@ -168,6 +172,7 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
                 to,
                 shift_by,
                 rewind_only,
+                allow_skip,
                 execute,
                 confirm,
                 output,
@@ -176,6 +181,8 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
                     Some(to) => to,
                     None => shift::plan(&client, &name, &topics, &partitions, shift_by.unwrap_or(0)).await?,
                 };
+                let is_time = matches!(to, ResetTo::Timestamp(_));
+                let rewind_only = rewind_only || (is_time && !allow_skip);
                 reset::run(
                     &client,
                     &name,

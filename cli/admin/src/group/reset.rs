@@ -7,7 +7,7 @@ use tidemill_cli_common::{
     from, output,
     table::{self, Output, Row},
 };
-use tidemill_client::{Client, ErrorCode, ResetTo, Start, v1};
+use tidemill_client::{Client, ClientError, ErrorCode, ResetTo, Start, v1};
 
 use super::retention;
 use crate::confirm::Confirm;
@@ -89,19 +89,18 @@ async fn change(
     Options { rewind_only, execute, confirm, output: form }: Options,
 ) -> Result<(), CliError> {
     let groups = client.groups();
+    let failure = |e: ClientError| match (e.code, topics, to) {
+        (_, _, ResetTo::Exact(_)) => failed(&e),
+        (Some(ErrorCode::InvalidArgument), [], _) => failed(&e).help("name the topics to reset with --topic"),
+        _ => failed(&e),
+    };
     let reset = async |execute: bool| {
         let response = if rewind_only {
             groups.rewind(name, topics, partitions, to, execute)
         } else {
             groups.reset(name, topics, partitions, to, execute)
         };
-        response.await.map_err(|e| match (e.code, topics, to) {
-            (_, _, ResetTo::Exact(_)) => failed(&e),
-            (Some(ErrorCode::InvalidArgument), [], _) => {
-                failed(&e).help("name the topics to reset with --topic")
-            }
-            _ => failed(&e),
-        })
+        response.await.map_err(failure)
     };
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     if execute && confirm.is_needed() {
@@ -121,6 +120,13 @@ async fn change(
             confirm.ask(format!("this {}", effects.join(", and "))).await?;
         }
     }
+    // The plan of a rewind does not tell a partition that stays behind from one that is at the time already.
+    let avoided = match to {
+        ResetTo::Timestamp(_) if rewind_only => {
+            skips(&groups.reset(name, topics, partitions, to, false).await.map_err(failure)?.changes)
+        }
+        _ => None,
+    };
     let done = reset(execute).await?;
     let or_null = |n: i64| (n >= 0).then_some(n);
     let rows = done
@@ -144,6 +150,9 @@ async fn change(
         .collect();
     table::print(form, &["TOPIC", "PARTITION", "FROM", "TO", "SKIPPED"], &[], rows)?;
     output::warn(skips(&done.changes).map(|skips| format!("this {skips}")));
+    output::warn(avoided.map(|skips| {
+        format!("partitions that have not reached that time stay where they are; --allow-skip moves them, which {skips}")
+    }));
     if let ResetTo::Offset(offset) = to
         && !rewind_only
         && !done.changes.is_empty()

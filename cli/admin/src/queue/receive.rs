@@ -27,7 +27,7 @@ pub struct ReceiveArgs {
     /// Duration of the leases. [default: the queue's lease duration]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     lease: Option<Duration>,
-    /// Acknowledge the messages once they are printed.
+    /// Acknowledge the messages once they are printed. The table then has whole bodies.
     #[arg(long)]
     ack: bool,
     /// Output format.
@@ -37,7 +37,7 @@ pub struct ReceiveArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Form {
-    /// A table with the start of each body.
+    /// A table with the start of each body, or all of it with --ack.
     Table,
     /// One JSON object per line.
     Json,
@@ -71,7 +71,7 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
         return Ok(());
     }
     // Messages that did not reach the reader are not acknowledged, so a closed pipe is an error here.
-    output::try_write(&render(args.output, &received.messages))
+    output::try_write(&render(args.output, args.ack, &received.messages))
         .map_err(|e| CliError::internal("print the messages", e))?;
     if args.ack {
         let receipts = received.messages.into_iter().map(|m| m.receipt).collect();
@@ -83,12 +83,12 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
     Ok(())
 }
 
-fn render(form: Form, messages: &[v1::QueueMessage]) -> Vec<u8> {
+fn render(form: Form, is_whole: bool, messages: &[v1::QueueMessage]) -> Vec<u8> {
     let lines = |line: fn(&v1::QueueMessage) -> Vec<u8>| {
         messages.iter().flat_map(|message| line(message).into_iter().chain(*b"\n")).collect()
     };
     match form {
-        Form::Table => table_of(messages).into_bytes(),
+        Form::Table => table_of(messages, if is_whole { whole } else { start }).into_bytes(),
         Form::Json => lines(|m| json_of(m).to_string().into_bytes()),
         Form::Value => lines(|m| m.body.to_vec()),
         Form::Receipt => lines(|m| m.receipt.clone().into_bytes()),
@@ -100,12 +100,20 @@ pub(super) fn start(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).chars().take(SHOWN).collect()
 }
 
-fn table_of(messages: &[v1::QueueMessage]) -> String {
+/// All of it, for a message that nobody can read again. A byte that is not UTF-8 becomes `\xNN`.
+fn whole(bytes: &[u8]) -> String {
+    bytes
+        .utf8_chunks()
+        .map(|chunk| chunk.valid().to_owned() + &chunk.invalid().escape_ascii().to_string())
+        .collect()
+}
+
+fn table_of(messages: &[v1::QueueMessage], cell: fn(&[u8]) -> String) -> String {
     let row = |m: &v1::QueueMessage| {
         let error = m.dead_letter.as_ref().map(|d| if d.error.is_empty() { &d.reason } else { &d.error });
-        let key = start(m.key.as_deref().unwrap_or_default());
-        let error = error.map(|text| start(text.as_bytes()));
-        [m.receipt.clone(), m.deliveries.to_string(), key, start(&m.body)].into_iter().chain(error).collect()
+        let key = cell(m.key.as_deref().unwrap_or_default());
+        let error = error.map(|text| cell(text.as_bytes()));
+        [m.receipt.clone(), m.deliveries.to_string(), key, cell(&m.body)].into_iter().chain(error).collect()
     };
     let heads = ["RECEIPT", "DELIVERIES", "KEY", "BODY", "ERROR"];
     let columns = heads.len() - usize::from(messages.iter().all(|m| m.dead_letter.is_none()));
@@ -136,4 +144,19 @@ pub(super) fn json_of(m: &v1::QueueMessage) -> Value {
             "error": d.error,
         })),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_has_the_whole_body_of_a_message_that_is_acknowledged() {
+        let text = "a".repeat(100_000);
+        let body = [text.as_bytes(), b"\xffz"].concat();
+        let messages = [v1::QueueMessage { body: body.into(), ..v1::QueueMessage::default() }];
+        let table = |ack| String::from_utf8(render(Form::Table, ack, &messages)).unwrap();
+        assert!(table(true).ends_with(&format!(" {text}\\xffz\n")));
+        assert!(table(false).ends_with(&format!(" {}\n", &text[..SHOWN])));
+    }
 }

@@ -1,5 +1,6 @@
 //! Standard output carries data only; messages go to standard error. A closed pipe (`| head`) ends the command quietly.
 
+mod reader;
 mod stream;
 
 use std::{
@@ -10,6 +11,7 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::text::escape;
 
+pub use self::reader::Reader;
 use self::stream::Stream;
 use crate::error::{CliError, Exit};
 

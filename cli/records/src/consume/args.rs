@@ -22,7 +22,8 @@ pub struct ConsumeArgs {
     #[arg(long, short)]
     pub(super) partition: Option<u32>,
     /// Read as a member of this consumer group. Reading resumes at the committed offsets, and only the start
-    /// position and printed records are committed. [default: no group]
+    /// position and printed records are committed. After a closed pipe nothing further is, so use --max instead of
+    /// `head`. [default: no group]
     #[arg(long, short, conflicts_with = "partition")]
     pub(super) group: Option<String>,
     /// With --group, reassign this member's partitions after this long without a heartbeat, 100ms to 1h. [default:

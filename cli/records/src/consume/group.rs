@@ -5,7 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_cli_common::{connect::lookup_failed, error::CliError, output, partitions::partitions};
+use tidemill_cli_common::{
+    connect::lookup_failed,
+    error::{CliError, Exit},
+    output,
+    partitions::partitions,
+};
 use tidemill_client::{
     Client, ClientError, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent,
     RecordFilter, TopicPartition,
@@ -43,6 +48,7 @@ struct Member<'a> {
     /// The same ends, for those that others read.
     all_ends: BTreeMap<TopicPartition, i64>,
     committed_at: Instant,
+    reader: output::Reader,
 }
 
 pub(super) async fn read(
@@ -55,12 +61,20 @@ pub(super) async fn read(
 ) -> Result<(), CliError> {
     let mut m = join(args, group, client).await?;
     let done = m.run(args, what, printer, stop).await;
-    // Whatever ended it: what is on standard output is committed, and the others need not wait for the session.
     let written = m.write(printer);
-    let committed = m.commit().await.map_err(CliError::from);
+    // Nobody knows how much of a closed pipe was read. After any other end, what is on standard output is committed.
+    let committed = if written.as_ref().is_err_and(|e| e.exit == Exit::Done) {
+        output::note(&format!(
+            "warning: standard output was closed, so nothing further was committed for group {group}; use --max N to take N records"
+        ));
+        Ok(())
+    } else {
+        m.commit().await.map_err(CliError::from)
+    };
+    // The others need not wait for the session.
     m.consumer.leave().await;
     match done.and(written) {
-        // Nobody reads on: that is no failure, but a commit that failed is one.
+        // A signal is no failure, but a commit that failed is one.
         Err(e) if e.is_quiet() => committed.and(Err(e)),
         done => done.and(committed),
     }
@@ -97,6 +111,7 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
         ends,
         all_ends,
         committed_at: Instant::now(),
+        reader: output::Reader::watch(),
     })
 }
 
@@ -230,6 +245,10 @@ impl Member<'_> {
 
     fn write(&mut self, printer: &mut Printer) -> Result<(), CliError> {
         printer.write()?;
+        // A reader may go once it has all that `--max` asked for.
+        if printer.left != Some(0) {
+            self.reader.check()?;
+        }
         self.written.append(&mut self.printed);
         Ok(())
     }

@@ -10,6 +10,7 @@ mod printer;
 mod stop;
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -26,7 +27,7 @@ use tidemill_cli_common::{
     progress::{Progress, count, per_second, span},
     values::joined_pairs,
 };
-use tidemill_client::{At, Client, ErrorCode, Event, Isolation, RecordFilter, Start, TopicPartition};
+use tidemill_client::{At, Client, Event, Isolation, RecordFilter, Start, TopicPartition};
 use tokio_util::sync::CancellationToken;
 
 pub use self::args::ConsumeArgs;
@@ -36,7 +37,7 @@ use self::{
     stop::{WAIT, interrupted},
 };
 use crate::{
-    events::trouble,
+    events::{Missed, trouble},
     schemas::Decoder,
     source::{Source, Step},
 };
@@ -90,7 +91,8 @@ async fn consume(
         out: Vec::new(),
         held: 0,
         broken: None,
-        lost: 0,
+        missed: Missed::default(),
+        begun: (args.group.is_none() && args.from == Start::Earliest).then(BTreeSet::new),
         decoder,
     };
     let result = match &args.group {
@@ -109,12 +111,7 @@ async fn consume(
         let rate = count(per_second(n, took));
         output::note(&format!("{} {records} in {} ({rate}/s)", count(n), span(took)));
     }
-    result?;
-    match printer.lost {
-        0 => Ok(()),
-        lost => Err(CliError::new(what, format!("{lost} offsets are lost"), ErrorCode::DataLoss)
-            .help("the gaps are listed above; `tidemill admin partition describe` shows the ledgers")),
-    }
+    printer.missed.finish(&what, result)
 }
 
 async fn read(

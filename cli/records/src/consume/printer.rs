@@ -1,16 +1,19 @@
 //! What is read, on standard output; gaps and troubles beside it.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use tidemill_cli_common::{error::CliError, output};
-use tidemill_client::{ConsumedBatch, Event, GapKind};
+use tidemill_client::{ConsumedBatch, Event, GapKind, TopicPartition};
 
 use super::format::Format;
 use crate::{
-    events::{gap_text, trouble},
+    events::{Missed, gap_text, trouble},
     schemas::Decoder,
 };
 
@@ -29,8 +32,9 @@ pub(super) struct Printer {
     pub(super) held: u64,
     /// Why standard output takes no more: what was given since is printed by nobody.
     pub(super) broken: Option<CliError>,
-    /// Offsets of gaps by data loss.
-    pub(super) lost: u64,
+    pub(super) missed: Missed,
+    /// The partitions that have given a record, if reading begins with whichever is the oldest. Retention may still move that one.
+    pub(super) begun: Option<BTreeSet<TopicPartition>>,
     /// With `--decode`.
     pub(super) decoder: Option<Decoder>,
 }
@@ -43,6 +47,9 @@ impl Printer {
 
     /// Prints an event, and returns whether it had the last record that is wanted.
     pub(super) async fn print(&mut self, event: Event) -> Result<bool, CliError> {
+        if let (Event::Batch(batch), Some(begun)) = (&event, &mut self.begun) {
+            begun.insert(batch.source.clone());
+        }
         match event {
             Event::Batch(batch) if self.decoder.is_some() => Box::pin(self.decoded_batch(&batch)).await,
             other => self.event(other),
@@ -63,10 +70,11 @@ impl Printer {
         match event {
             Event::Batch(batch) => self.batch(&batch),
             Event::Gap(gap) => {
-                if gap.kind == GapKind::DataLoss {
-                    self.lost = self.lost.saturating_add(gap.to.abs_diff(gap.from));
-                }
                 self.write()?;
+                let has_begun = self.begun.as_ref().is_none_or(|begun| begun.contains(&gap.source));
+                if has_begun || gap.kind != GapKind::Trimmed {
+                    self.missed.add(&gap);
+                }
                 output::note(&gap_text(&gap));
                 Ok(false)
             }
@@ -121,7 +129,7 @@ impl Printer {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_client::{ConsumedRecord, ErrorCode, TopicPartition};
+    use tidemill_client::{ConsumedRecord, ErrorCode};
 
     use super::*;
     use crate::consume::format;
@@ -145,8 +153,17 @@ mod tests {
         };
         let form = format::parse("value").unwrap();
         let (out, printed) = (Vec::new(), Arc::new(AtomicU64::new(0)));
-        let mut p =
-            Printer { form, left: Some(4), printed, out, held: 0, broken: None, lost: 0, decoder: None };
+        let mut p = Printer {
+            form,
+            left: Some(4),
+            printed,
+            out,
+            held: 0,
+            broken: None,
+            missed: Missed::default(),
+            begun: None,
+            decoder: None,
+        };
         assert!(!p.event(batch(0)).unwrap());
         assert!(p.event(batch(3)).unwrap());
         assert_eq!(p.out, b"v0\nv1\nv2\nv3\n");

@@ -65,5 +65,14 @@ fn a_reader_that_goes_away_costs_no_record() -> Result<()> {
     let most = lines.iter().map(String::len).sum::<usize>() / 2;
     let bytes: usize = lines.iter().filter(|l| !got.contains(l.as_str())).map(String::len).sum();
     ensure!(bytes < most, "{missing} of {} lines were committed and read by nobody", lines.len());
+
+    // These records fit into the pipe, so no write fails.
+    at(&cluster, &["topic", "create", "few", "--partitions=1"], b"")?.ok()?;
+    at(&cluster, &["produce", "few"], b"1\n2\n3\n")?.ok()?;
+    let few = ["consume", "few", "--group=few"];
+    assert_eq!(first_line(&cluster, &few, Path::new("/dev/null"))?, ("1".to_owned(), Some(0)));
+    let one = [&few[..], &["--max=1"]].concat();
+    assert_eq!(first_line(&cluster, &one, Path::new("/dev/null"))?, ("1".to_owned(), Some(0)));
+    assert_eq!(at(&cluster, &[&few[..], &["--until-end"]].concat(), b"")?.ok()?.stdout, "2\n3\n");
     cluster.stop()
 }

@@ -1,4 +1,4 @@
-//! What `group reset` says about the records that it skips, and `--rewind-only`.
+//! What `group reset` says about the records that it skips, and when it only rewinds.
 
 use std::process::Command;
 
@@ -40,5 +40,24 @@ fn a_reset_counts_the_records_that_it_skips_and_a_rewind_skips_none() -> Result<
     assert_eq!(committed()?, [Some(5), Some(1), None]);
     ensure!(cli(&format!("{reset} --execute"))?.stderr.contains(warning));
     assert_eq!(committed()?, [Some(5); 3]);
+
+    let to_time = "group reset g --to 2100-01-01 --execute";
+    ensure!(cli(to_time)?.stderr.contains("--allow-skip moves them, which skips 15 records"));
+    assert_eq!(committed()?, [Some(5); 3]);
+    cli(&format!("{to_time} --allow-skip"))?;
+    assert_eq!(committed()?, [Some(10); 3]);
+    cli("group reset g --to 2000-01-01 --execute")?;
+    assert_eq!(committed()?, [0, 2, 0].map(Some));
+
+    // The group hears once of records that it never got.
+    cli("topic truncate t --partition 0 --before 4")?;
+    let consume = || at(&cluster, &["consume", "t", "--group=g", "--until-end"], b"");
+    let overtaken = consume()?;
+    ensure!(
+        overtaken.code == Some(3) && overtaken.stderr.contains("4 offsets were deleted"),
+        "{overtaken:?}"
+    );
+    assert_eq!(overtaken.stdout.lines().count(), 24);
+    assert_eq!(consume()?.ok()?.stdout, "");
     cluster.stop()
 }
