@@ -49,7 +49,7 @@ impl Role for Bookie {
         ("scrub-bytes-per-second", "Maximum read rate of a scrub, per second"),
         (
             "rewrite-live-percent",
-            "A sealed segment with less live data is rewritten, and others too as the disk fills; 0 turns off all rewriting and sorting",
+            "A sealed segment with less live data is rewritten, and others too as the disk fills; 0 turns off sorting, and all rewriting except for erasure",
         ),
         (
             "rewrite-bytes-per-second",
