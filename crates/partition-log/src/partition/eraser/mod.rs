@@ -154,9 +154,18 @@ impl<'a> Eraser<'a> {
         millis(self.time.wait())
     }
 
+    /// A check reads from the quorum and the bucket, which should not slow a takeover of many partitions. This is 81 seconds with the
+    /// default erasure time, and none with one below 8 hours.
+    fn first_pause(&self) -> Duration {
+        Duration::from_secs(self.time.interval().as_secs() / 1_000)
+    }
+
     /// Returns true if a check is due. The caller must then call [`PartitionLog::erase`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
         let (is_due, next) = self.with_progress(|p| {
+            if p.not_before.is_zero() {
+                p.not_before = now + self.first_pause();
+            }
             let is_due = !p.running && now >= p.not_before;
             p.running |= is_due;
             (is_due, (!p.running).then_some(p.not_before))
