@@ -228,7 +228,7 @@ fn the_default_begins_with_its_first_start_and_restarts_do_not_delay_it() {
     for _ in 0..2 {
         world.crash(CrashPlan::KeepAll);
         world.pass(10);
-        assert_eq!(world.engine.stats().rewritten_bytes, 0);
+        assert!(world.stored().contains(&1));
         world.bench.clock.advance(wait / 2);
     }
     world.pass(30);

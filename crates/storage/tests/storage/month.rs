@@ -125,7 +125,7 @@ fn dead_bytes_cost_no_writes_on_a_disk_with_room_and_never_fill_one() {
 fn the_default_erasure_time_is_the_shortest_that_adds_under_a_tenth_to_the_writes() {
     let is_full = std::env::var_os("TIDEMILL_FULL").is_some();
     let (mixes, disk_mib, loads): (&[Mix], _, &[u64]) =
-        if is_full { (&[EQUAL, TWO, THREE], 128, &[35, 50, 75]) } else { (&[TWO], 32, &[35]) };
+        if is_full { (&[EQUAL, TWO, THREE], 128, &[35, 50, 75]) } else { (&[TWO], 64, &[35]) };
     let mut highest = [(7, 0.0), (14, 0.0), (30, 0.0)];
     for mix in mixes {
         for &load in loads {

@@ -40,8 +40,12 @@ fn marks(bytes: &[u8]) -> BTreeSet<i64> {
 
 impl World {
     async fn new(seed: u64, has_erasure: bool, settings: &[(&str, &str)]) -> Self {
+        Self::with_time(seed, u64::from(has_erasure) * ERASURE_SECONDS * 1_000, settings).await
+    }
+
+    async fn with_time(seed: u64, erasure_ms: u64, settings: &[(&str, &str)]) -> Self {
         let mut t = Tiered::at_start();
-        t.cluster.config.erasure = ErasureTime::from_ms(u64::from(has_erasure) * ERASURE_SECONDS * 1_000);
+        t.cluster.config.erasure = ErasureTime::from_ms(erasure_ms);
         let config = TopicConfig { retention_ms: Some(i64::MAX), ..topic(settings) };
         let (b, log) = t.serve(1, config.clone()).await;
         Self { t, b, log, config, now_ms: NOW_MS, random: seed, live: BTreeMap::new(), is_queue: false }
@@ -294,6 +298,32 @@ async fn a_ledger_that_expires_early_enough_is_not_rewritten() {
     w.pass(20).await;
     w.live.clear();
     w.check("after the expiry").await;
+}
+
+/// The objects that the bucket gets in the storage engine's simulated month, which has a ledger for every four hours.
+async fn objects_of_a_month(retention_hours: i64, erasure_ms: u64) -> usize {
+    const STEP: Duration = Duration::from_hours(4);
+    let mut w = World::with_time(1, erasure_ms, &[]).await;
+    w.configure(|config| config.retention_ms = Some(retention_hours * 3_600_000));
+    let mut objects = BTreeSet::new();
+    for _ in 0..30 * 6 {
+        w.fill(1).await;
+        objects.extend(w.t.store.objects().into_keys());
+        w.now_ms += i64::try_from(STEP.as_millis()).unwrap();
+        w.b.tick(&w.log, STEP);
+        w.pass(2).await;
+    }
+    assert!(w.log.log_start() > Offset(0), "retention has deleted nothing");
+    objects.len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_default_erasure_time_adds_no_upload_to_a_month_of_retention() {
+    for retention_hours in [24, 336] {
+        let without = objects_of_a_month(retention_hours, 0).await;
+        assert!(without >= 30 * 6, "{without} objects");
+        assert_eq!(objects_of_a_month(retention_hours, ErasureTime::DEFAULT_MS).await, without);
+    }
 }
 
 #[tokio::test(start_paused = true)]
