@@ -111,6 +111,15 @@ fn alias(key: &str) -> Option<&'static str> {
     [kafka, own].into_iter().find(|name| *name != key)
 }
 
+/// Whether Kafka, or Confluent's broker, has this setting under one of its names.
+pub(crate) fn is_kafkas(key: &str) -> bool {
+    mapping(key).is_some()
+        || key == MIN_IN_SYNC
+        || IGNORED.contains(&key)
+        || FIXED.iter().chain(&SETTINGS).chain(&confluent::FIXED).any(|(known, _)| *known == key)
+        || confluent::own_key(key).is_some()
+}
+
 /// Checks the type of a value that has no effect.
 fn check_ignored(key: &str, value: &str) -> Result<(), Refusal> {
     let (is_valid, allowed) = match key {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_core::topic_settings::{DELETE_ON_ACK, is_stream};
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::{
     TopicConfig,
@@ -33,6 +34,9 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
+
+/// The keys for which the topic of a queue or an AMQP stream has other defaults than Kafka's.
+const QUEUE_KEYS: [&str; 4] = ["max.message.bytes", "retention.ms", "roll.bytes", "segment.bytes"];
 
 /// Broker keys that tools read, and the topic key whose default each shows.
 const BROKER_DEFAULTS: [(&str, &str); 8] = [
@@ -153,7 +157,7 @@ pub(crate) async fn list(
     Ok(ListConfigResourcesResponse { resources, ..Default::default() })
 }
 
-/// Sets the keys of the request, and resets all others.
+/// Sets the keys of the request, and resets Kafka's other keys.
 pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     // One at a time, because the changes take far more memory than the resource in the request.
@@ -238,10 +242,13 @@ async fn alter_one(
     Ok(())
 }
 
-/// Whether a replacement leaves `key` as it is if it omits it. A tool that knows neither deletion protection nor the hold of a restore
-/// must not lift them by leaving something out.
+/// Whether a replacement leaves `key` as it is if it omits it. A Kafka tool knows neither Tidemill's own settings, nor the hold of a
+/// restore, nor that Kafka's defaults would delete or refuse the messages of a queue. It must not change these by leaving something out.
 fn survives_omission(config: &TopicConfig, key: &str) -> bool {
-    key == tidemill_types::protection::TOPIC_KEY || config.settings.hold().is_some()
+    let stores_queue = config.settings.parse(DELETE_ON_ACK) == Some(true) || is_stream(config);
+    !topic_config::is_kafkas(key)
+        || config.settings.hold().is_some()
+        || (stores_queue && QUEUE_KEYS.contains(&key))
 }
 
 /// The keys for which `changes` only write back what [`describe`] returns, so that they must stay as they are.
@@ -297,11 +304,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replacement_resets_neither_protection_nor_the_limits_of_a_held_topic() {
+    fn a_replacement_resets_only_kafkas_keys_and_not_the_limits_of_a_queue_or_a_held_topic() {
         let mut config = TopicConfig::default();
-        assert!(
-            survives_omission(&config, "deletion.protection") && !survives_omission(&config, "retention.ms")
-        );
+        for key in ["deletion.protection", "delete.on.ack", "dedup.window.ms", "retention.overflow"] {
+            assert!(survives_omission(&config, key), "{key}");
+        }
+        for key in ["retention.ms", "roll.ms", "flush.ms", "min.compaction.lag.ms"] {
+            assert!(!survives_omission(&config, key), "{key}");
+        }
+        let mut of_queue = config.clone();
+        of_queue.settings.set(DELETE_ON_ACK, Some("true".to_owned()));
+        assert!(survives_omission(&of_queue, "retention.ms") && !survives_omission(&of_queue, "flush.ms"));
         config.settings.set_held_since_ms(Some(1));
         assert!(survives_omission(&config, "retention.ms"));
     }
