@@ -30,8 +30,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Opens the batches only if a queue reads the topic. It leaves malformed records to their readers, and adds the bytes
-    /// that it decompresses to `inflated`.
+    /// Opens the batches only if a queue reads the topic. It then refuses those that no reader could open, and adds the
+    /// bytes that it decompresses to `inflated`.
     pub(super) fn check_batch_timing(
         &self,
         topic: &Topic,
@@ -41,8 +41,10 @@ impl Writes {
         let Some(readers) = self.metadata.readers(&topic.name) else { return Ok(()) };
         let limits = Limits { batch: topic.max_batch, ..Limits::DEFAULT };
         for (i, batch) in batches.iter().enumerate() {
-            let Ok(mut records) = batch.records_counted(&limits, inflated) else { continue };
-            while let (provenance, Some(Ok(record))) = (records.next_provenance(), records.next()) {
+            let mut records =
+                batch.records_counted(&limits, inflated).map_err(|e| RequestError::batch(i, &e))?;
+            while let (provenance, Some(record)) = (records.next_provenance(), records.next()) {
+                let record = record.map_err(|e| RequestError::batch(i, &e))?;
                 let headers = record.headers.iter().map(|h| (&h.key[..], h.value.as_ref()));
                 check(&readers, topic, record.key.as_deref(), &headers, provenance)
                     .map_err(|e| refusal(&format!("batches[{i}].records[{}]", record.offset_delta), e))?;
