@@ -83,7 +83,7 @@ pub(super) async fn send(
         ctx.require(Permission::Write, ResourceKind::Exchange, &vhost.exchange(exchange))?;
         topology.provide_exchange(exchange).await?;
     }
-    let published = broker.exchanges().publish_messages(ctx, vec![message]).await;
+    let published = broker.exchanges().publish_messages(ctx, vec![message], None).await;
     match published.map_err(|error| exchange_exception(&error, vhost, exchange))?.pop() {
         Some(PublishOutcome::Refused(error)) => Err(error.into()),
         outcome => Ok(outcome == Some(PublishOutcome::Confirmed)),

@@ -55,6 +55,8 @@ pub(super) struct Accepted {
     pub(super) is_deduplicated: bool,
     /// Set if it comes from the journal of a FIFO topic.
     pub(super) owed: Option<Arc<Owed>>,
+    /// Identifies its request, if that has an idempotency key.
+    pub(super) request: Option<u128>,
     /// The topics whose schemas it is already known to match.
     pub(super) checked: Vec<TopicId>,
     /// Added to each copy that has room for it. It takes no part in routing.

@@ -43,6 +43,8 @@ pub struct Publisher {
     skips_refusals: bool,
     /// Set if the next message comes from the journal of a FIFO topic.
     pub(super) owed: Option<Arc<Owed>>,
+    /// Set if it publishes one request that has an idempotency key.
+    pub(super) request: Option<u128>,
 }
 
 /// What a [`Publisher`] reports. Read or drop it, because events wait here without a limit.
@@ -73,6 +75,7 @@ impl Exchanges {
                 is_told: true,
                 skips_refusals: false,
                 owed: None,
+                request: None,
             },
             PublishEvents(events),
         )
@@ -168,6 +171,7 @@ impl Publisher {
                 skips_refusals,
                 is_deduplicated,
                 owed: self.owed.take(),
+                request: self.request,
                 checked,
                 trace,
             };

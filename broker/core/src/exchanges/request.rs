@@ -7,9 +7,10 @@ use futures::future::BoxFuture;
 use super::{Exchanges, message};
 use crate::{
     access::RequestContext,
-    api::exchanges::{PublishEvent, PublishOutcome, RoutedMessage},
+    api::exchanges::{PublishEvent, PublishOutcome, PublishTarget, RoutedMessage},
     error::RequestError,
     limits,
+    queues::sends::implicit,
     routing::with_retry_deadline,
 };
 
@@ -25,9 +26,18 @@ fn unfinished(blocked_by: Option<&RequestError>) -> RequestError {
     RequestError::outcome_unknown(format!("not every copy was stored in time{cause}, and some may still be"))
 }
 
+fn request_of(key: &str, messages: &[RoutedMessage]) -> u128 {
+    let exchange = match messages.first().map(|first| &first.target) {
+        Some(PublishTarget::Exchange(name)) => name.as_str(),
+        _ => "",
+    };
+    let records = messages.iter().map(|routed| routed.record.clone()).collect();
+    implicit::request(&format!("{exchange} {key}"), records)
+}
+
 impl Exchanges {
     /// Publishes messages in order, and returns the outcome of each. One that is unfinished shortly before the deadline is
-    /// refused with `OUTCOME_UNKNOWN`.
+    /// refused with `OUTCOME_UNKNOWN`. With an idempotency `key`, a stored queue or topic recognises the copies of a repeated request.
     ///
     /// # Errors
     /// Nothing is stored: a message is invalid, or [`Publisher::publish`](crate::Publisher::publish) does not accept the first.
@@ -35,6 +45,7 @@ impl Exchanges {
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         messages: Vec<RoutedMessage>,
+        key: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Vec<PublishOutcome>, RequestError>> {
         Box::pin(async move {
             let total = messages.len();
@@ -44,6 +55,7 @@ impl Exchanges {
             }
             let ctx = &with_retry_deadline(ctx);
             let (mut publisher, mut events) = self.publisher();
+            publisher.request = key.map(|key| request_of(key, &messages));
             let (mut accepted, mut refusal) = (0, None);
             for routed in messages {
                 match publisher.publish(ctx, routed).await {

@@ -13,7 +13,7 @@ mod token;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, atomic::AtomicU32},
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU32},
 };
 
 use parking_lot::Mutex;
@@ -25,7 +25,7 @@ pub use self::consume::DeadLetterWriter;
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
     consume::TRANSFORM_TIMEOUT,
-    publish::{ATOMIC_TIMEOUT, Checksums, Gates, ProducerPool},
+    publish::{ATOMIC_TIMEOUT, Checksums, ContentWriter, Gates, ProducerPool},
     submission::Submission,
 };
 use crate::{
@@ -55,6 +55,7 @@ pub struct Messages {
     transforms: Arc<ProducerPool>,
     checksums: Checksums,
     gates: Gates,
+    content_writer: OnceLock<Weak<dyn ContentWriter>>,
     /// The tasks of [`Self::consume_stream`], and the signal for them to hand their partitions over.
     streams: TaskTracker,
     streams_stopping: CancellationToken,
@@ -79,6 +80,7 @@ impl Messages {
             transforms: ProducerPool::new("transform-", TRANSFORM_TIMEOUT),
             checksums: Checksums::default(),
             gates: Gates::default(),
+            content_writer: OnceLock::new(),
             streams: TaskTracker::new(),
             streams_stopping: node.stopping().child_token(),
             node,

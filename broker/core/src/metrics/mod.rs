@@ -49,8 +49,6 @@ declare_metrics! {
             "Writes refused because a record did not match its topic's schema";
         pub(crate) produce_duplicates: Counter => "produce_duplicates",
             "Produce requests recognised as duplicates";
-        pub(crate) ignored_idempotency_keys: Counter => "ignored_idempotency_keys",
-            "HTTP writes whose Idempotency-Key header had no effect";
         pub(crate) produce_latency: Histogram = latency() => "produce_latency" in Seconds,
             "Time from arrival to acknowledgement";
         pub(crate) in_flight_bytes: Gauge => "produce_in_flight" in Bytes,

@@ -195,6 +195,17 @@ impl Writes {
         self.metadata.usage_meter(ctx, Place::Topic(&topic.name), Direction::Written, UsagePath::Direct)
     }
 
+    /// Does for batches that this broker appends to a log itself what [`Append::validate`] does besides its checks.
+    pub(crate) fn prepare_own_batches(&self, topic: &Topic, all: &mut [Batch]) -> Result<(), RequestError> {
+        if topic.stamps {
+            batches::stamp(all, self.node.clock().realtime_ms())?;
+        }
+        if let Some(readers) = self.metadata.readers(&topic.name) {
+            self.wake_queues(&readers);
+        }
+        Ok(())
+    }
+
     /// Counts a finished write; `None` is one that failed.
     pub(super) fn count_append(&self, written: Option<(Usage, &ProduceOutcome)>) {
         let m = self.node.metrics();

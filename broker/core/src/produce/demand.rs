@@ -85,6 +85,12 @@ impl Writes {
         non_empty(demands)
     }
 
+    pub(super) fn wake_queues(&self, readers: &Readers) {
+        for (queue, options) in readers.queues().filter(|(_, options)| options.acts_on_arrival()) {
+            self.rooms.wake(&queue.name, options.id);
+        }
+    }
+
     /// Wakes the topic's queues that must read a write at once, and returns what it asks of those that may refuse it.
     pub(super) fn announce(
         &self,
@@ -94,9 +100,7 @@ impl Writes {
         batches: &[Batch],
         check: LengthCheck,
     ) -> Vec<Demand> {
-        for (queue, options) in readers.queues().filter(|(_, options)| options.acts_on_arrival()) {
-            self.rooms.wake(&queue.name, options.id);
-        }
+        self.wake_queues(readers);
         let mut demands = if check == LengthCheck::Needed { refusing(readers) } else { Vec::new() };
         if demands.is_empty() {
             return Vec::new();

@@ -21,8 +21,12 @@ pub(super) const TTL: &str = tidemill_queue::TTL_HEADER;
 pub(crate) const PRIORITY: &str = "tidemill-priority";
 /// What the sender gave.
 pub(super) const DEDUP_ID: &str = "tidemill-dedup-id";
-/// What the deduplication window compares: 128 bits in hexadecimal.
+/// What the deduplication window compares: 128 bits in hexadecimal. A word follows for each queue that has compared the record's
+/// content: the content's key if it was new, and otherwise [`DUPLICATE_FOR`] with the queue's [`recipient`] number.
 pub(super) const DEDUP_KEY: &str = "tidemill-dedup-key";
+pub(super) const DUPLICATE_FOR: &str = "duplicate-for:";
+/// What the implicit window compares: 128 bits in hexadecimal.
+pub(super) const IMPLICIT_KEY: &str = "tidemill-idempotency-key";
 /// A copy's place among those from one FIFO topic to one destination: 128 bits in hexadecimal, a space and the sequence.
 pub(super) const POSITION: &str = "tidemill-position";
 /// The ID of the queue whose filter accepted the message at its send. That queue takes it even if the filter changes.
@@ -89,6 +93,11 @@ pub(super) fn is_redriven(record: &Stored) -> bool {
     number::<u64>(record, REDRIVE_TO).is_some()
 }
 
+fn is_duplicate_for(record: &Stored, queue: u64) -> bool {
+    let names_queue = |word: &str| word.strip_prefix(DUPLICATE_FOR).is_some_and(|n| n.parse() == Ok(queue));
+    text(record, DEDUP_KEY).is_some_and(|words| words.split(' ').any(names_queue))
+}
+
 /// What the queue with the [`recipient`] number `queue` needs to know about a record, unless it does not take it.
 pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Options) -> Option<Message> {
     let has_header = |name: &str, value: &[u8]| {
@@ -96,6 +105,7 @@ pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Option
     };
     let taken = match number::<u64>(record, REDRIVE_TO) {
         Some(only) => only == queue,
+        None if is_duplicate_for(record, queue) => false,
         None => {
             options.filter.matches(record.key.as_deref(), has_header)
                 || (options.id != 0 && number::<u64>(record, SENT_TO) == Some(options.id))

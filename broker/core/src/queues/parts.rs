@@ -34,6 +34,7 @@ impl Queues {
         let bodies = Arc::new(Bodies::new(&base, machines.clone()));
         let sends = Arc::new(Sends::new(&base));
         base.ownership.logs().connect_queues(Arc::<Sends>::downgrade(&sends));
+        base.messages.set_content_writer(Arc::<Sends>::downgrade(&sends));
         let mover = Arc::new(Mover::new(&base, machines.clone(), bodies.clone(), sends.clone()));
         let temporary = Arc::new(TemporaryQueues::new(&base, machines.clone()));
         let configs = Arc::new(GroupConfigs::new(&base, sends.clone()));

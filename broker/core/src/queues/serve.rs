@@ -164,8 +164,8 @@ handle_requests! {
         Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, from_client)).await
     }
 
-    FindKeys => |FindKeys { partition, window_ms, keys }| {
-        Box::pin(queues.sends().find_in_window(ctx, partition, window_ms, keys)).await
+    FindKeys => |FindKeys { partition, window_ms, keys, is_implicit }| {
+        Box::pin(queues.sends().find_in_window(ctx, partition, (window_ms, is_implicit.0), keys)).await
     }
 
     GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }

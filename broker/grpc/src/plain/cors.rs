@@ -19,9 +19,6 @@ pub(super) fn preflight(request: &HeaderMap) -> Response<Body> {
 /// Lets a page of `origin` read a response.
 pub(super) fn allow(response: &mut HeaderMap, origin: HeaderValue) {
     response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    response.insert(
-        header::ACCESS_CONTROL_EXPOSE_HEADERS,
-        HeaderValue::from_static("retry-after, tidemill-idempotency-key"),
-    );
+    response.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("retry-after"));
     response.insert(header::VARY, HeaderValue::from_static("origin"));
 }

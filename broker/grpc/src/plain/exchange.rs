@@ -24,8 +24,7 @@ use super::{
     api::{Api, Method},
     body::{self, MAX_BODY_BYTES, convert},
     call::{Call, Form},
-    error, events,
-    idempotency::{self, Effect},
+    error, events, idempotency,
     position::Position,
     record,
     responses::{PREFIX, Responses},
@@ -39,7 +38,8 @@ type GrpcBody = tonic::body::Body;
 type GrpcFuture = BoxFuture<'static, Result<Response<GrpcBody>, Infallible>>;
 
 /// The only headers that are passed on. Others could claim that the request comes from a broker.
-const METADATA: [&str; 4] = ["authorization", TraceContext::PARENT, TraceContext::STATE, CLUSTER_ID];
+const METADATA: [&str; 5] =
+    ["authorization", idempotency::NAME, TraceContext::PARENT, TraceContext::STATE, CLUSTER_ID];
 
 /// The layers and services that gRPC requests pass through, for one request.
 pub(super) struct Grpc(Box<dyn FnOnce(Request<GrpcBody>) -> GrpcFuture + Send>);
@@ -64,15 +64,12 @@ impl Plain {
         let (message_sender, message) = oneshot::channel();
         let mut request = grpc_request(call, head, message);
         request.extensions_mut().insert(OnAdmission(on_admission));
-        let (mut position, mut effect) = (Position::default(), Effect::AsExpected);
+        let mut position = Position::default();
         let translating = async {
             if let Some(Admission { ctx, meter }) = admission.recv().await {
                 let announced = body.size_hint().lower().min(MAX_BODY_BYTES as u64);
                 let message = match self.translate(call, &ctx, head, body, &mut position).await {
-                    Ok(translated) => {
-                        effect = translated.1;
-                        Ok(framed(&translated.0))
-                    }
+                    Ok(translated) => Ok(framed(&translated)),
                     Err(error) => Err(charge_refused(meter, announced).await.err().unwrap_or(error)),
                 };
                 // The receiver is gone if the request has failed already.
@@ -89,14 +86,7 @@ impl Plain {
         let Some(method) = call.unary else {
             return Ok(events::response(&call.name, position, responses, self.session.memory().clone()));
         };
-        let mut response = self.print(method, responses.single().await?).await.map_err(application_status)?;
-        if effect == Effect::Ignored {
-            response.headers_mut().extend([idempotency::IGNORED.clone()]);
-            if let Ok(broker) = self.slot.get() {
-                broker.queues().sends().count_ignored_key();
-            }
-        }
-        Ok(response)
+        self.print(method, responses.single().await?).await.map_err(application_status)
     }
 
     /// Encodes the gRPC request. A stream also gets the `position` that it starts at.
@@ -107,9 +97,9 @@ impl Plain {
         head: &Parts,
         body: &mut Body,
         position: &mut Position,
-    ) -> Result<(Vec<u8>, Effect), RequestError> {
+    ) -> Result<Vec<u8>, RequestError> {
         let memory = self.session.memory();
-        let mut request = match call.form {
+        Ok(match call.form {
             Form::Json(method) => body::encode_json(memory, method, body).await?,
             Form::Publish => record::publish(memory, &call.name, head, body).await?,
             Form::Send => record::send(memory, &call.name, head, body).await?,
@@ -117,10 +107,7 @@ impl Plain {
                 *position = Position::start(self.slot.get()?, ctx, &call.name, head).await?;
                 position.request(&call.name).encode_to_vec()
             }
-        };
-        let effect =
-            idempotency::apply(self.slot.get()?, ctx, (call.path, &head.headers), &mut request).await?;
-        Ok((request, effect))
+        })
     }
 
     async fn print(&self, method: &'static Method, message: Bytes) -> Result<Response<Body>, RequestError> {

@@ -13,7 +13,7 @@ mod error;
 mod events;
 mod exchange;
 mod field;
-mod idempotency;
+pub(crate) mod idempotency;
 mod position;
 mod query;
 mod record;

@@ -48,10 +48,12 @@ impl Exchanges for ExchangesService {
         request: Request<v1::PublishToExchangeRequest>,
     ) -> Reply<v1::PublishToExchangeResponse> {
         let trace = context::trace(request.metadata());
+        let key = crate::plain::idempotency::key_of(request.metadata());
         let (core, mut ctx, r) = self.begin(request)?;
         ctx.trace = trace;
         let messages = exchange::messages(r).map_err(status)?;
-        reply(core.publish_messages(&ctx, messages).await.map(|outcomes| exchange::published(&outcomes)))
+        let outcomes = core.publish_messages(&ctx, messages, key.as_deref()).await;
+        reply(outcomes.map(|outcomes| exchange::published(&outcomes)))
     }
 
     async fn create_exchange(

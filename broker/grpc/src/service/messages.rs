@@ -16,6 +16,7 @@ use crate::{
         record::{self, list::RecordList},
         transaction,
     },
+    plain::idempotency,
 };
 
 /// The methods that write records.
@@ -32,7 +33,12 @@ impl Messages for MessagesService {
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
         let mut ctx = context::of(&request)?;
         ctx.trace = context::trace(request.metadata());
-        let r = request.into_inner();
+        let key = idempotency::key_of(request.metadata());
+        let mut r = request.into_inner();
+        // A request with its own key, a publisher or a transaction is safe to repeat already.
+        if r.idempotency_key.is_empty() && r.publisher.is_none() && r.transaction.is_none() {
+            r.idempotency_key = key.unwrap_or_default();
+        }
         check_one_retry_mechanism(&r).map_err(status)?;
         let sequence = r.publisher.map(publisher::from_proto);
         let records = r.records.into_iter().map(record::from_proto).collect();

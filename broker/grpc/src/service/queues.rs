@@ -79,13 +79,17 @@ fn error_text(mut text: String) -> Option<String> {
 impl Queues for QueuesService {
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
         let trace = context::trace(request.metadata());
+        let key = crate::plain::idempotency::key_of(request.metadata());
         let (broker, mut ctx, r) = self.begin(request)?;
         ctx.trace = trace;
         let messages = r.messages.into_iter().enumerate().map(|(i, m)| queue::outgoing(i, m));
         let messages = messages.collect::<Result<_, _>>().map_err(status)?;
         let sends = broker.queues().sends();
         let sequence = r.publisher.map(publisher::from_proto);
-        let sent = sends.send_sequenced(&ctx, &r.queue, messages, sequence).await;
+        let sent = match (&key, sequence) {
+            (Some(key), None) => sends.send_once(&ctx, &r.queue, messages, key).await,
+            _ => sends.send_sequenced(&ctx, &r.queue, messages, sequence).await,
+        };
         let mut response = sent.and_then(queue::sent).map_err(status)?;
         if sequence.is_some() {
             response.publisher = publisher::following(sends.next_sequence(&ctx, &r.queue, sequence).await);

@@ -14,7 +14,7 @@ use crate::{
     produce::trace,
     queues::sends::{
         copies::{Sink, Writer},
-        once,
+        implicit, once,
     },
     routing::leaves_doubt,
 };
@@ -102,6 +102,10 @@ impl Lanes {
         )?;
         if let Some(context) = &message.trace {
             trace::add(context, &mut record, sink.max_new_bytes());
+        }
+        if let Some(request) = message.request.filter(|_| !sink.is_temporary()) {
+            let copy = format!("{} {}", message.sequence, target.destination());
+            record.headers.push(implicit::key(request, &copy));
         }
         Ok(record)
     }

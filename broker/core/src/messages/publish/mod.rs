@@ -1,6 +1,7 @@
 //! Publishing: validate the whole request, split it by partition, and queue each part for that partition's sender.
 
 mod atomic;
+mod content;
 mod duplicates;
 mod earlier;
 mod fingerprint;
@@ -52,7 +53,7 @@ pub(super) use self::{
     outputs::{AcceptedOutputs, OutputBatches},
     producers::ProducerPool,
 };
-pub(crate) use self::{duplicates::cannot_compare, fingerprint::earlier_fingerprint};
+pub(crate) use self::{content::ContentWriter, duplicates::cannot_compare, fingerprint::earlier_fingerprint};
 pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 
 /// Memory that a record or a header takes besides its bytes.
@@ -99,12 +100,30 @@ impl Messages {
         partition: Option<u32>,
         request: Option<RequestSequence>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
-        match request {
-            Some(request) => {
-                self.publish_sequenced(ctx, topic, records, (request, partition), Provenance::Client, None)
+        Box::pin(async move {
+            if self.metadata.topic(topic).is_err() {
+                // Its queues may be as new as the topic.
+                authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+                user_topic_name("topic", topic)?;
+                Box::pin(self.topic_with(ctx, topic, None)).await?;
             }
-            None => self.publish_as(ctx, topic, records, partition, LengthCheck::Needed, Provenance::Client),
-        }
+            let writer = self.content_writer(topic);
+            let publish = match (&writer, request) {
+                (Some(writer), _) => writer.publish(ctx, topic, records, partition, request),
+                (None, Some(request)) => self.publish_sequenced(
+                    ctx,
+                    topic,
+                    records,
+                    (request, partition),
+                    Provenance::Client,
+                    None,
+                ),
+                (None, None) => {
+                    self.publish_as(ctx, topic, records, partition, LengthCheck::Needed, Provenance::Client)
+                }
+            };
+            publish.await
+        })
     }
 
     /// [`Self::publish`] for records whose broker headers this broker has written. It can leave out the length limits of the

@@ -101,6 +101,11 @@ impl Messages {
             pass.follow(Stage::Written, ctx.deadline).await?;
             let routing = Routing { refusal: refusal.as_ref(), ..routing };
             let records = request.records.decode()?;
+            if let Some(writer) = self.content_writer(request.topic) {
+                let write =
+                    writer.publish(caller, request.topic, records, request.partition, routing.request);
+                return Ok(join_results(write.await?));
+            }
             let write =
                 self.write_sequenced(caller, request.topic, records, producer, routing, Provenance::Client);
             return Ok(join_results(Box::pin(write).await?));

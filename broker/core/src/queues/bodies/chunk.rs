@@ -28,7 +28,7 @@ pub(in crate::queues) struct Chunk {
     marks: Vec<(u64, Records)>,
 }
 
-pub(super) fn is_compressed(batch: &StoredBatch) -> bool {
+pub(in crate::queues) fn is_compressed(batch: &StoredBatch) -> bool {
     BatchHeader::parse(&batch.bytes)
         .is_ok_and(|h| !matches!(h.attributes.compression(), Ok(Compression::None)))
 }

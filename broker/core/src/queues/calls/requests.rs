@@ -230,7 +230,7 @@ declare_requests! {
     where tag = [6], response_tag = [0], target = Owner(partition), repeatable = true
 
     /// Returns the offset of each deduplication key that is within the window.
-    FindKeys { partition: PartitionId, window_ms: u64, keys: Vec<u128> } -> Vec<Option<u64>>
+    FindKeys { partition: PartitionId, window_ms: u64, keys: Vec<u128>, is_implicit: LastField<bool> } -> Vec<Option<u64>>
     where tag = [7], response_tag = [21], target = Owner(partition), repeatable = true
 
     /// Counts a dead letter that a consumer group has written.

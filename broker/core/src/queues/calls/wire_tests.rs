@@ -172,7 +172,10 @@ fn requests_to_other_targets_keep_their_bytes() {
         assert_eq!(Append::decode(&[&[8, 5, 7], RECORDS, end].concat()).unwrap().from_client.0, from_client);
     }
     assert_eq!(response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
-    assert_eq!(bytes(FindKeys { partition: PARTITION, window_ms: 7, keys: vec![3] }), [7, 8, 5, 7, 1, 3]);
+    assert_eq!(
+        bytes(FindKeys { partition: PARTITION, window_ms: 7, keys: vec![3], is_implicit: LastField(false) }),
+        [7, 8, 5, 7, 1, 3]
+    );
     assert_eq!(response::<FindKeys>(&[1, 21, 2, 1, 22, 0]), [Some(22), None]);
     assert_eq!(bytes(GroupUsage(name("g"))), [2, 1, b'g']);
     assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));

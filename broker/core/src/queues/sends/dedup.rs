@@ -1,7 +1,7 @@
 //! Deduplicated writes at a partition's owner. One task for each partition checks the window and appends, so no two requests
 //! can both find a key new. Requests that arrive during an append share the next one.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_fifo::{Lanes, Place};
@@ -13,6 +13,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     Sends,
+    content::{ContentQueues, Verdict},
+    implicit,
     window::{Window, parse_key},
 };
 use crate::{
@@ -46,12 +48,21 @@ type Outcome = Result<Vec<(u64, bool)>, RequestError>;
 struct Job {
     topic: Topic,
     window_ms: u64,
+    /// Whether its keys belong to the [`implicit`] window.
+    is_implicit: bool,
     records: Vec<(u128, Record)>,
     /// `None` only looks the keys up, and reports the new ones as [`MISSED`].
     provenance: Option<Provenance>,
     bytes: usize,
     reply: oneshot::Sender<Outcome>,
     _charge: Charge,
+}
+
+impl Job {
+    /// The index of its window in [`Appender::windows`].
+    fn slot(&self) -> usize {
+        self.is_implicit.into()
+    }
 }
 
 /// The running tasks, each with the epoch of its log.
@@ -80,12 +91,14 @@ impl Sends {
         records: Vec<Record>,
         LastField(from_client): FromClient,
     ) -> Result<Vec<(u64, bool)>, RequestError> {
+        let last = records.first().and_then(|record| record.headers.last());
+        let is_implicit = last.is_some_and(|key| key.key == headers::IMPLICIT_KEY);
         let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
         let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
         let records =
             records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
         let provenance = if from_client { Provenance::ClientExceptLast } else { Provenance::Broker };
-        self.run_job(ctx, id, window_ms, records, Some(provenance)).await
+        self.run_job(ctx, id, (window_ms, is_implicit), records, Some(provenance)).await
     }
 
     /// The offset of each key that was appended within `window_ms`.
@@ -93,11 +106,11 @@ impl Sends {
         self: &Arc<Self>,
         ctx: &RequestContext,
         id: PartitionId,
-        window_ms: u64,
+        (window_ms, is_implicit): (u64, bool),
         keys: Vec<u128>,
     ) -> Result<Vec<Option<u64>>, RequestError> {
         let records = keys.into_iter().map(|key| (key, Record::default())).collect();
-        let found = self.run_job(ctx, id, window_ms, records, None).await?;
+        let found = self.run_job(ctx, id, (window_ms, is_implicit), records, None).await?;
         Ok(found.into_iter().map(|(offset, is_known)| is_known.then_some(offset)).collect())
     }
 
@@ -105,7 +118,7 @@ impl Sends {
         self: &Arc<Self>,
         ctx: &RequestContext,
         id: PartitionId,
-        window_ms: u64,
+        (window_ms, is_implicit): (u64, bool),
         records: Vec<(u128, Record)>,
         provenance: Option<Provenance>,
     ) -> Outcome {
@@ -130,6 +143,7 @@ impl Sends {
         let job = Job {
             topic,
             window_ms,
+            is_implicit,
             records,
             provenance,
             bytes,
@@ -151,7 +165,7 @@ impl Sends {
         }
         let (jobs, inbox) = mpsc::channel(MAX_WAITING);
         running.insert(log.id(), (log.epoch(), jobs.clone()));
-        tokio::spawn(Appender { sends: self.clone(), log, window: None }.run(inbox));
+        tokio::spawn(Appender { sends: self.clone(), log, windows: [None, None] }.run(inbox));
         jobs
     }
 }
@@ -166,14 +180,16 @@ fn admit(lanes: &mut Lanes, window: &Window, record: &Record) -> bool {
 struct Appender {
     sends: Arc<Sends>,
     log: Arc<PartitionLog>,
-    window: Option<Window>,
+    /// The configured window, and the implicit one.
+    windows: [Option<Window>; 2],
 }
 
 impl Appender {
     async fn run(mut self, mut inbox: mpsc::Receiver<Job>) {
         let mut next = None;
         loop {
-            let idle = Duration::from_millis(self.window.as_ref().map_or(1_000, |window| window.length_ms));
+            let longest_ms = self.windows.iter().flatten().map(|window| window.length_ms).max();
+            let idle = Duration::from_millis(longest_ms.unwrap_or(1_000));
             let first = match next.take() {
                 Some(job) => job,
                 None => tokio::select! {
@@ -192,7 +208,7 @@ impl Appender {
             let (mut bytes, mut jobs) = (first.bytes, vec![first]);
             while let Ok(job) = inbox.try_recv() {
                 bytes += job.bytes;
-                if bytes > ENTRY_BYTES || job.provenance.is_none() {
+                if bytes > ENTRY_BYTES || job.provenance.is_none() || job.is_implicit != jobs[0].is_implicit {
                     next = Some(job);
                     break;
                 }
@@ -220,14 +236,22 @@ impl Appender {
         }
     }
 
-    /// Takes the window, and loads it unless it covers `length_ms`.
-    async fn take_window(&mut self, topic: &Topic, length_ms: u64) -> Result<Window, RequestError> {
-        if let Some(window) = self.window.take().filter(|window| window.length_ms >= length_ms) {
+    /// Takes the window of `job`, and loads it unless it covers `length_ms`.
+    async fn take_window(&mut self, job: &Job, length_ms: u64) -> Result<Window, RequestError> {
+        let loaded = self.windows[job.slot()].take();
+        if let Some(window) = loaded.filter(|window| job.is_implicit || window.length_ms >= length_ms) {
             return Ok(window);
         }
-        let (now_ms, share) = (self.sends.node.now_ms(), Share::new(self.sends.window_pool.clone()));
-        Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
-            RequestError::not_ready(&format!("cannot read the deduplication window of {}: {e}", topic.name))
+        let (now_ms, pool) = (self.sends.node.now_ms(), self.sends.window_pool.clone());
+        let window = match job.is_implicit {
+            true => implicit::load(&self.log, now_ms, pool).await,
+            false => Window::load(&self.log, length_ms, now_ms, Share::new(pool)).await,
+        };
+        window.map_err(|e| {
+            RequestError::not_ready(&format!(
+                "cannot read the deduplication window of {}: {e}",
+                job.topic.name
+            ))
         })
     }
 
@@ -238,8 +262,8 @@ impl Appender {
         if self.log.write_mode().is_mirror() {
             return Ok(vec![NEW; job.records.len()]);
         }
-        let window = self.take_window(&job.topic, job.window_ms).await?;
-        let (window, now_ms) = (self.window.insert(window), self.sends.node.now_ms());
+        let window = self.take_window(job, job.window_ms).await?;
+        let (window, now_ms) = (self.windows[job.slot()].insert(window), self.sends.node.now_ms());
         window.expire(now_ms);
         let since_ms = now_ms.saturating_sub_unsigned(job.window_ms);
         Ok(job
@@ -251,17 +275,19 @@ impl Appender {
 
     /// Writes the new records of all jobs as one entry.
     async fn write(&mut self, jobs: &[Job]) -> Outcome {
-        let (topic, id) = (&jobs[0].topic, self.log.id());
+        let (topic, slot, id) = (&jobs[0].topic, jobs[0].slot(), self.log.id());
         self.sends.writes.check_not_paused(topic)?;
         let mode = self.log.write_mode();
         if mode.is_mirror() {
             // A window would miss the keys that are copied from now on.
-            self.window = None;
+            self.windows = [None, None];
             return Err(self.sends.writes.append_error(topic, id, &ProduceError::ReadOnly(mode)));
         }
-        let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
-        let window = self.take_window(topic, length_ms).await?;
-        let (window, now_ms) = (self.window.insert(window), self.sends.node.now_ms());
+        let content =
+            if jobs[0].is_implicit { ContentQueues::default() } else { self.sends.content_queues(topic) };
+        let length_ms = jobs.iter().map(|job| job.window_ms).chain(content.window_ms()).max().unwrap_or(0);
+        let window = self.take_window(&jobs[0], length_ms).await?;
+        let (window, now_ms) = (self.windows[slot].insert(window), self.sends.node.now_ms());
         window.expire(now_ms);
         // A new record is known by its position among the new ones until they have offsets.
         let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());
@@ -269,23 +295,35 @@ impl Appender {
         for job in jobs {
             let provenance = job.provenance.unwrap_or_default();
             for (key, record) in &job.records {
-                if let Some(offset) = window.find(*key, now_ms.saturating_sub_unsigned(job.window_ms)) {
-                    placed.push((offset, true, false));
-                } else if let Some(position) = positions.get(key) {
-                    placed.push((*position, true, true));
-                } else if provenance == Provenance::Broker && !admit(&mut lanes, window, record) {
-                    placed.push((MISSED, false, false));
-                } else {
-                    positions.insert(*key, new.len() as u64);
-                    placed.push((new.len() as u64, false, true));
-                    new.push((record, provenance));
+                let find = |key: u128, window_ms: u64| {
+                    let stored = window.find(key, now_ms.saturating_sub_unsigned(window_ms));
+                    stored.map(|at| (at, true, false)).or_else(|| Some((*positions.get(&key)?, true, true)))
+                };
+                if let Some(original) = find(*key, job.window_ms) {
+                    placed.push(original);
+                    continue;
                 }
+                if provenance == Provenance::Broker && !admit(&mut lanes, window, record) {
+                    placed.push((MISSED, false, false));
+                    continue;
+                }
+                let (record, content_keys) = match content.compare(record, provenance, find) {
+                    Verdict::Unchanged => (Cow::Borrowed(record), Vec::new()),
+                    Verdict::Marked(record, keys) => (Cow::Owned(record), keys),
+                    Verdict::Duplicate(original) => {
+                        placed.push(original);
+                        continue;
+                    }
+                };
+                positions.extend(content_keys.into_iter().chain([*key]).map(|key| (key, new.len() as u64)));
+                placed.push((new.len() as u64, false, true));
+                new.push((record, provenance));
             }
         }
         let (mut base, mut appended_ms) = (0, now_ms);
         if !new.is_empty() {
             self.sends.writes.check_storage(topic)?;
-            if !window.accepts(new.len(), now_ms.saturating_sub_unsigned(length_ms)) {
+            if !window.make_room(positions.len(), now_ms.saturating_sub_unsigned(length_ms)) {
                 let why = format!(
                     "the deduplication window of {} is full with {} IDs; nothing was written. Send again after some have \
                      expired, shorten the window, or raise memory-bytes of the brokers",
@@ -294,19 +332,23 @@ impl Appender {
                 );
                 return Err(RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL));
             }
-            let batches = batches(&new, topic.max_batch).map_err(|e| RequestError::batch(0, &e))?;
+            let mut batches = batches(&new, topic.max_batch).map_err(|e| RequestError::batch(0, &e))?;
+            self.sends.writes.prepare_own_batches(topic, &mut batches)?;
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
             let started = std::time::Instant::now();
             let written = match self.log.produce(batches).await {
                 Ok(written) => written,
                 Err(e) => {
                     let error = self.sends.writes.append_error(topic, id, &e);
-                    self.window.take_if(|_| error.code() == ErrorCode::OutcomeUnknown);
+                    self.windows[slot].take_if(|_| error.code() == ErrorCode::OutcomeUnknown);
                     return Err(error);
                 }
             };
             (base, appended_ms) = (unsigned(written.base_offset), written.append_time_ms);
-            positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, appended_ms));
+            // In the order of the log, which is the one in which the implicit window forgets them.
+            let mut keys = Vec::from_iter(positions);
+            keys.sort_by_key(|(_, at)| *at);
+            keys.into_iter().for_each(|(key, at)| window.insert(key, base + at, appended_ms));
             self.sends.node.metrics().produce_records.inc_by(new.len() as u64);
             self.sends.node.metrics().produce_bytes.inc_by(bytes);
             self.sends.node.metrics().write_latencies.count(started.elapsed());
@@ -323,13 +365,13 @@ impl Appender {
     }
 }
 
-/// Encodes records as batches of at most `max_batch` bytes. Each record fits one alone.
-fn batches(records: &[(&Record, Provenance)], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
+/// Encodes records as batches of at most `max_batch` bytes. Only a single record can exceed that, by its key.
+fn batches(records: &[(Cow<'_, Record>, Provenance)], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
     let empty = || BatchBuilder::new(Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT });
     let (mut batches, mut builder) = (Vec::new(), empty());
-    for (i, &(r, provenance)) in records.iter().enumerate() {
+    for (i, (r, provenance)) in records.iter().enumerate() {
         builder.append_as(
-            provenance,
+            *provenance,
             r.timestamp_ms,
             r.key.as_deref(),
             r.value.as_deref(),

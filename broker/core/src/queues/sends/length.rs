@@ -74,6 +74,8 @@ impl Sends {
         records.retain_mut(|record| {
             let fits = decisions.next() == Some(true);
             if !fits && writes_all {
+                // A retry of the request must not be confirmed as its duplicate.
+                record.headers.retain(|h| h.key != headers::IMPLICIT_KEY);
                 record
                     .headers
                     .push(header(headers::REFUSED_BY, &headers::recipient(queue.name(), &queue.options)));

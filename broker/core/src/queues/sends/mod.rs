@@ -3,12 +3,14 @@
 mod admission;
 pub(super) mod appends;
 mod checks;
+mod content;
 pub(crate) mod copies;
 mod dead_letter;
 mod dedup;
 mod dropped;
 mod fallback;
 mod idempotent;
+pub(crate) mod implicit;
 pub(crate) mod keepers;
 mod length;
 mod moves;

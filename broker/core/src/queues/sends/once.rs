@@ -8,8 +8,11 @@ use tidemill_types::{ErrorCode, exchange::Destination};
 
 use super::{
     Sends,
+    content::ContentQueues,
     copies::Sink,
     dedup::MISSED,
+    implicit,
+    repeats::Scope,
     send::{Placed, dedup_key, digest, queue_key},
 };
 use crate::{
@@ -79,7 +82,7 @@ impl Sink {
         let id = record.headers.iter().find(|h| h.key == headers::DEDUP_ID).and_then(|h| h.value.clone());
         if let Some(id) = id {
             record.headers.retain(|h| h.key != headers::DEDUP_KEY);
-            record.headers.push(queue_key(queue, record.key.as_deref(), &id));
+            record.headers.push(queue_key(&queue.options, record.key.as_deref(), &id));
         }
     }
 }
@@ -131,29 +134,47 @@ impl Sends {
             sink.use_own_deduplication(&mut withdrawal);
             records.push(withdrawal);
         }
-        match self.append_marked(ctx, &sink.topic, records, LengthCheck::Done).await {
+        let content = ContentQueues::default();
+        let scope =
+            Scope { topic: &sink.topic, partition: None, window_ms: Some(FIFO_WINDOW_MS), content: &content };
+        match self.append_marked(ctx, scope, records, LengthCheck::Done).await {
             Ok(results) => results,
             Err(error) => vec![Err(error); copies.len()],
         }
     }
 
-    /// Appends the copies of newly published messages, of which all or none are [marked](mark). Those that are not go to
-    /// `partition`, if there is one.
+    /// Appends the copies of newly published messages, of which all or none are [marked](mark). They go to `partition`, if
+    /// there is one, unless they are deduplicated in some way.
     pub(super) async fn append_copies(
         &self,
         ctx: &RequestContext,
         (topic, partition): (&Topic, Option<u32>),
-        records: Vec<Record>,
+        mut records: Vec<Record>,
         check: LengthCheck,
     ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
-        if !records.first().is_some_and(|first| first.headers.iter().any(|h| h.key == headers::DEDUP_KEY)) {
+        let has = |record: &Record, name: &str| record.headers.iter().any(|h| h.key == name);
+        let content = self.content_queues(topic);
+        let scope = if records.first().is_some_and(|first| has(first, headers::DEDUP_KEY)) {
+            Scope { topic, partition: None, window_ms: Some(FIFO_WINDOW_MS), content: &content }
+        } else if content.window_ms().is_some() || records.iter().any(|r| has(r, headers::IMPLICIT_KEY)) {
+            let scope = self.topic_scope(topic, None, &content);
+            let name = if scope.window_ms.is_some() { headers::DEDUP_KEY } else { headers::IMPLICIT_KEY };
+            let unique = implicit::request(&self.catalog.unique_id(), Vec::new());
+            for (i, record) in records.iter_mut().enumerate() {
+                let given = record.headers.iter().position(|h| h.key == headers::IMPLICIT_KEY);
+                let key = given
+                    .map_or_else(|| implicit::key(unique, &i.to_string()), |at| record.headers.remove(at));
+                record.headers.push(Header { key: name.to_owned(), ..key });
+            }
+            scope
+        } else {
             let published = self
                 .messages
                 .publish_as(ctx, &topic.name, records, partition, check, Provenance::Broker)
                 .await?;
             return Ok(published.into_iter().map(|copy| copy.offset.map(drop)).collect());
-        }
-        let stored = self.append_marked(ctx, topic, records, check).await?;
+        };
+        let stored = self.append_marked(ctx, scope, records, check).await?;
         Ok(stored.into_iter().map(|is_stored| is_stored?.then_some(()).ok_or_else(missed)).collect())
     }
 
@@ -161,7 +182,7 @@ impl Sends {
     async fn append_marked(
         &self,
         ctx: &RequestContext,
-        topic: &Topic,
+        scope: Scope<'_>,
         mut records: Vec<Record>,
         check: LengthCheck,
     ) -> Result<Vec<Result<bool, RequestError>>, RequestError> {
@@ -169,7 +190,7 @@ impl Sends {
             // The partition's owner expects the key last.
             record.headers.sort_by_key(|h| h.key == headers::DEDUP_KEY);
         }
-        let append = self.append_once(ctx, (topic, None), FIFO_WINDOW_MS, records, LastField(false), check);
+        let append = self.append_once(ctx, scope, records, LastField(false), check);
         let placed = Box::pin(append).await;
         let result = |(_, at): Placed| at.map(|(offset, _)| offset != MISSED).map_err(as_shortage);
         Ok(placed.map_err(as_shortage)?.into_iter().map(result).collect())

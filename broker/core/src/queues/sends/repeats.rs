@@ -8,25 +8,42 @@ use tidemill_types::PartitionId;
 
 use super::{
     Sends,
-    send::{Placed, total_failure},
+    content::ContentQueues,
+    implicit,
+    send::{Placed, dedup_key, total_failure},
     window::parse_key,
 };
 use crate::{
     access::RequestContext,
-    api::{Header, Record},
+    api::{Header, Record, RequestSequence},
     error::RequestError,
     messages::publish::{cannot_compare, earlier_fingerprint, fingerprint},
     metadata::Topic,
     produce::LengthCheck,
-    queues::calls::{
-        requests::FindKeys,
-        wire::{self, FromClient},
+    queues::{
+        calls::{
+            requests::FindKeys,
+            wire::{self, FromClient, LastField},
+        },
+        catalog::topics::FIFO_WINDOW_MS,
+        receipt::hex,
     },
     routing::{Scoped, leaves_doubt, with_retry_deadline},
 };
 
-/// The deduplication key for the record with an index, given its request's fingerprint. `None` if it has one already.
-type RequestKey<'a> = dyn Fn(&[u8; 32], usize) -> Option<Header> + Sync + 'a;
+/// What a client repeats with each attempt of a request.
+#[derive(Clone, Copy)]
+pub(super) enum Repeat<'a> {
+    Nothing,
+    Key(&'a str),
+    Sequence(RequestSequence),
+}
+
+impl From<Option<RequestSequence>> for Repeat<'_> {
+    fn from(sequence: Option<RequestSequence>) -> Self {
+        sequence.map_or(Self::Nothing, Self::Sequence)
+    }
+}
 
 /// Where deduplicated records go.
 #[derive(Clone, Copy)]
@@ -34,15 +51,31 @@ pub(super) struct Scope<'a> {
     pub(super) topic: &'a Topic,
     /// Takes all records, whatever their keys are.
     pub(super) partition: Option<u32>,
-    pub(super) window_ms: u64,
+    /// `None` stands for the [`implicit`] window.
+    pub(super) window_ms: Option<u64>,
+    pub(super) content: &'a ContentQueues,
 }
 
 impl Scope<'_> {
-    /// The partition of a record with the deduplication key `dedup`. One without a key is routed by that, so that its duplicates
-    /// meet it.
+    pub(super) fn length_ms(self) -> u64 {
+        self.window_ms.unwrap_or(implicit::WINDOW_MS)
+    }
+
+    /// The partition of a record with the deduplication key `dedup`. One without a key is routed by that or by its content, so
+    /// that its duplicates meet it. In the implicit window, those of one request stay together, as they do without a key.
     pub(super) fn route(self, record: &Record, dedup: Option<&Header>) -> u32 {
-        let key = record.key.as_deref().or_else(|| dedup?.value.as_deref());
-        self.partition.unwrap_or_else(|| partition_for_key(key.unwrap_or_default(), self.topic.count))
+        if let Some(index) = self.partition {
+            return index;
+        }
+        if let Some(key) = &record.key {
+            return partition_for_key(key, self.topic.count);
+        }
+        let by_content = self.content.route(record);
+        let mut key = by_content.as_ref().or(dedup).and_then(|h| h.value.as_deref()).unwrap_or_default();
+        if self.window_ms.is_none() {
+            key = key.get(..implicit::REQUEST_DIGITS).unwrap_or(key);
+        }
+        partition_for_key(key, self.topic.count)
     }
 
     /// The partition and the key to look for.
@@ -52,7 +85,23 @@ impl Scope<'_> {
 }
 
 impl Sends {
-    /// Adds the deduplication keys that depend on the whole request, so that other records never get the results of these.
+    /// The scope of records that are written to a topic, and not sent to one of its queues.
+    pub(super) fn topic_scope<'a>(
+        &self,
+        topic: &'a Topic,
+        partition: Option<u32>,
+        content: &'a ContentQueues,
+    ) -> Scope<'a> {
+        let mut window_ms = self.catalog.topic_window(topic).or_else(|| self.catalog.longest_window(topic));
+        if content.window_ms().is_some() {
+            // The window also stands in for a publisher's sequences, however short a queue has made it.
+            window_ms = window_ms.max(Some(FIFO_WINDOW_MS));
+        }
+        Scope { topic, partition, window_ms, content }
+    }
+
+    /// Gives the records that `needs_key` selects by index a deduplication key that depends on the whole request, so that other
+    /// records never get the results of these.
     ///
     /// Records that were stored below feature level 18 have other keys if they have the headers of most tracers. A request
     /// continues with those keys if an earlier attempt has used them.
@@ -61,11 +110,33 @@ impl Sends {
         ctx: &'a RequestContext,
         scope: Scope<'a>,
         records: &'a mut [Record],
-        key: &'a RequestKey<'a>,
+        repeat: Repeat<'a>,
+        needs_key: &'a (dyn Fn(usize) -> bool + Sync),
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
+            if let (None, Repeat::Key(key)) = (scope.window_ms, repeat) {
+                let request = implicit::request(key, records.to_vec());
+                for (i, record) in records.iter_mut().enumerate() {
+                    record.headers.push(implicit::key(request, &i.to_string()));
+                }
+                return Ok(());
+            }
+            let unique = self.catalog.unique_id();
+            let key = |fingerprint: &[u8; 32], i: usize| {
+                let index = (i as u64).to_be_bytes();
+                needs_key(i).then(|| match repeat {
+                    Repeat::Nothing => dedup_key(1, unique.as_bytes(), &index),
+                    Repeat::Key(key) => dedup_key(2, &[&fingerprint[..], key.as_bytes()].concat(), &index),
+                    Repeat::Sequence(s) => {
+                        let request = format!("{} {} {}", s.producer, s.sequence, hex(fingerprint));
+                        dedup_key(1, request.as_bytes(), &index)
+                    }
+                })
+            };
             let mut chosen = fingerprint(records);
-            if let Some(other) = earlier_fingerprint(records) {
+            if !matches!(repeat, Repeat::Nothing)
+                && let Some(other) = earlier_fingerprint(records)
+            {
                 let keys: Vec<_> =
                     (0..records.len()).filter_map(|i| scope.locate(&records[i], &key(&other, i)?)).collect();
                 if self.find_keys(ctx, scope, &keys).await?.iter().any(Option::is_some) {
@@ -97,8 +168,7 @@ impl Sends {
             let appended = match refusal {
                 Some(refusal) => Err(refusal),
                 None => {
-                    let (to, check) = ((scope.topic, scope.partition), LengthCheck::Needed);
-                    Box::pin(self.append_once(ctx, to, scope.window_ms, records, from_client, check)).await
+                    Box::pin(self.append_once(ctx, scope, records, from_client, LengthCheck::Needed)).await
                 }
             };
             let mut placed = match appended {
@@ -136,7 +206,8 @@ impl Sends {
         let mut lookups = Vec::with_capacity(parts.len());
         for (index, keys) in parts {
             let partition = PartitionId { topic: scope.topic.id, index };
-            let request = FindKeys { partition, window_ms: scope.window_ms, keys };
+            let is_implicit = LastField(scope.window_ms.is_none());
+            let request = FindKeys { partition, window_ms: scope.length_ms(), keys, is_implicit };
             lookups.push(async move {
                 let found = self.calls.call_responsible(ctx, move || Scoped((), request.clone())).await;
                 found.map(|found| (index, found.into_iter()))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
-use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
+use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY, Options};
 use tidemill_record::HEADER_BYTES;
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
@@ -12,7 +12,8 @@ use tokio::time::Instant;
 use super::{
     Sends,
     checks::{check_timing, marks_messages},
-    repeats::Scope,
+    implicit,
+    repeats::{Repeat, Scope},
     storage::check_repeatable,
 };
 use crate::{
@@ -56,12 +57,31 @@ pub(super) fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header
     header(headers::DEDUP_KEY, &format!("{:032x}", digest(kind, scope, id)))
 }
 
-/// The header by which a queue recognizes the duplicates of a message with this group and ID.
-pub(super) fn queue_key(queue: &Definition, group: Option<&[u8]>, id: &[u8]) -> crate::api::Header {
-    let scope = group.filter(|_| queue.options.dedup_per_group).unwrap_or_default();
-    match queue.options.dedup_salt {
-        0 => dedup_key(0, scope, id),
-        salt => dedup_key(3, &[&salt.to_be_bytes()[..], scope].concat(), id),
+/// The key by which a queue recognizes the duplicates of a message with this group and ID.
+pub(super) fn queue_digest(queue: &Options, group: Option<&[u8]>, id: &[u8]) -> u128 {
+    let scope = group.filter(|_| queue.dedup_per_group).unwrap_or_default();
+    match queue.dedup_salt {
+        0 => digest(0, scope, id),
+        salt => digest(3, &[&salt.to_be_bytes()[..], scope].concat(), id),
+    }
+}
+
+/// The header with a [`queue_digest`].
+pub(super) fn queue_key(queue: &Options, group: Option<&[u8]>, id: &[u8]) -> crate::api::Header {
+    header(headers::DEDUP_KEY, &format!("{:032x}", queue_digest(queue, group, id)))
+}
+
+/// Gives the messages without a deduplication ID one that depends on the key and on all messages.
+fn derive_ids(key: &str, messages: &mut [OutgoingMessage]) {
+    let record = |message: &OutgoingMessage| Record {
+        key: message.key.clone(),
+        value: Some(message.body.clone()),
+        headers: message.headers.clone(),
+        timestamp_ms: 0,
+    };
+    let request = implicit::request(key, messages.iter().map(record).collect());
+    for (index, message) in messages.iter_mut().enumerate() {
+        message.dedup_id.get_or_insert_with(|| format!("{request:032x}-{index}"));
     }
 }
 
@@ -102,7 +122,7 @@ fn record(
     let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex(&Sha256::digest(&body))));
     if let Some(id) = &id {
         check_id(&field("dedup_id"), id)?;
-        all.extend([header(headers::DEDUP_ID, id), queue_key(queue, key.as_deref(), id.as_bytes())]);
+        all.extend([header(headers::DEDUP_ID, id), queue_key(&queue.options, key.as_deref(), id.as_bytes())]);
     }
     Ok((Record { key, value: Some(body), headers: all, timestamp_ms: now_ms }, id.is_some()))
 }
@@ -174,15 +194,54 @@ impl Sends {
         messages: Vec<OutgoingMessage>,
         sequence: Option<RequestSequence>,
     ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
+        self.send(ctx, queue, messages, sequence.into())
+    }
+
+    /// Like [`Self::send_messages`]. Repeating the request with the same `key` within the queue's deduplication window, or else
+    /// the implicit one, stores nothing twice.
+    ///
+    /// # Errors
+    /// As [`Self::send_messages`]; `UNSUPPORTED` for a temporary queue.
+    pub fn send_once<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+        messages: Vec<OutgoingMessage>,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
+        self.send(ctx, queue, messages, Repeat::Key(key))
+    }
+
+    fn send<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+        mut messages: Vec<OutgoingMessage>,
+        repeat: Repeat<'a>,
+    ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Write, queue)?;
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_sender(ctx, &queue)?;
             let mut topic = self.catalog.append_topic(&queue)?;
-            if let Some(sequence) = sequence {
-                check_repeatable(&queue)?;
-                topic = Box::pin(self.messages.as_routed(ctx, topic, sequence)).await?;
+            let (mut sequence, mut request_key) = (None, None);
+            match repeat {
+                Repeat::Nothing => {}
+                Repeat::Sequence(given) => {
+                    check_repeatable(&queue, "publisher")?;
+                    topic = Box::pin(self.messages.as_routed(ctx, topic, given)).await?;
+                    sequence = Some(given);
+                }
+                Repeat::Key(key) => {
+                    check_repeatable(&queue, "Idempotency-Key")?;
+                    if self.catalog.queue_window(&topic, queue.is_fifo(), &queue.options).is_none() {
+                        // Other queues can have the same topic.
+                        request_key = Some(format!("{} {} {key}", queue.name(), queue.options.id));
+                    } else if !queue.options.dedup_content {
+                        derive_ids(key, &mut messages);
+                    }
+                }
             }
             let timely =
                 messages.iter().enumerate().try_for_each(|(i, m)| check_timing(&queue, &topic, i, m));
@@ -193,25 +252,14 @@ impl Sends {
             let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
             let first_id = has_id.iter().position(|has| *has);
             let window_ms = first_id.map(|first| self.dedup_window((&queue, &topic), first)).transpose()?;
-            if let Some(window_ms) = window_ms.filter(|_| has_id.contains(&false)) {
-                // The others get a key too, so that the request can be retried as a whole.
-                let key = |request: &[u8], i: usize| {
-                    (!has_id[i]).then(|| dedup_key(1, request, &(i as u64).to_be_bytes()))
-                };
-                if let Some(s) = sequence {
-                    let key = |fingerprint: &[u8; 32], i: usize| {
-                        key(format!("{} {} {}", s.producer, s.sequence, hex(fingerprint)).as_bytes(), i)
-                    };
-                    let scope = Scope { topic: &topic, partition: None, window_ms };
-                    self.add_request_keys(ctx, scope, &mut records, &key).await?;
-                } else {
-                    let request = self.catalog.unique_id();
-                    records
-                        .iter_mut()
-                        .enumerate()
-                        .for_each(|(i, r)| r.headers.extend(key(request.as_bytes(), i)));
-                }
-            }
+            let content = self.content_queues(&topic);
+            let window_ms = window_ms.or(content.window_ms());
+            let scope = (window_ms.is_some() || request_key.is_some()).then_some(Scope {
+                topic: &topic,
+                partition: None,
+                window_ms,
+                content: &content,
+            });
             let mut valid = timely
                 .and_then(|()| records.iter().enumerate().try_for_each(|(i, r)| check_fits(&topic, i, r)))
                 .and_then(|()| {
@@ -222,15 +270,21 @@ impl Sends {
                 valid = self.writes.check_record_schemas(ctx, &topic, named, Instant::now()).await;
             }
             // An earlier attempt may have been stored before the queue was full or the rule applied.
-            let is_recognisable = sequence.is_some() || (window_ms.is_some() && valid.is_ok());
+            let is_recognisable = sequence.is_some() || (scope.is_some() && valid.is_ok());
             let refusal = match valid.and(room) {
                 Err(error) if !is_recognisable => return Err(error),
                 checked => checked.err(),
             };
+            if let Some(scope) = scope.filter(|_| has_id.contains(&false)) {
+                // The messages without an ID get a key too, so that the request can be retried as a whole.
+                let repeat = request_key.as_deref().map_or(sequence.into(), Repeat::Key);
+                self.add_request_keys(ctx, scope, &mut records, repeat, &|i| !has_id[i]).await?;
+            }
             trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
             let placed =
-                self.append_messages(ctx, (&queue, &topic), window_ms, sequence, records, refusal).await?;
-            let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
+                self.append_messages(ctx, (&queue, &topic), scope, sequence, records, refusal).await?;
+            let has_duplicates =
+                first_id.is_some() && placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
             let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
             let sent = |((partition, result), has_id): (Placed, bool)| {
                 let (offset, duplicate) = result?;
@@ -243,7 +297,8 @@ impl Sends {
                     PartitionId { topic: topic.id, index: partition },
                     offset,
                 );
-                Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
+                let duplicate = duplicate && (has_id || request_key.is_some());
+                Ok(SentMessage { id, partition, offset: signed(offset), duplicate })
             };
             Ok(placed.into_iter().zip(has_id).map(sent).collect())
         })
@@ -263,29 +318,28 @@ impl Sends {
             ctx.require_queue(Permission::Write, queue)?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_sender(ctx, &queue)?;
-            check_repeatable(&queue)?;
+            check_repeatable(&queue, "publisher")?;
             self.messages.sequence_for(ctx, &self.catalog.append_topic(&queue)?, previous).await
         })
     }
 
-    /// Writes records whose last header is their deduplication key. With a partition, all of them go there.
+    /// Writes records whose last header is their deduplication key.
     pub(super) async fn append_once(
         &self,
         ctx: &RequestContext,
-        (topic, partition): (&Topic, Option<u32>),
-        window_ms: u64,
+        scope: Scope<'_>,
         records: Vec<Record>,
         from_client: FromClient,
         check: LengthCheck,
     ) -> Result<Vec<Placed>, RequestError> {
-        let ctx = &with_retry_deadline(ctx);
+        let (ctx, topic, window_ms) = (&with_retry_deadline(ctx), scope.topic, scope.length_ms());
         let _permits = match check {
             LengthCheck::Needed => self.writes.admit_records(topic, &records, None, ctx.deadline).await?,
             LengthCheck::Done => Vec::new(),
         };
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
-            let index = Scope { topic, partition, window_ms }.route(&record, record.headers.last());
+            let index = scope.route(&record, record.headers.last());
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }

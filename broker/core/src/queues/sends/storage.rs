@@ -40,12 +40,12 @@ impl Sink {
 }
 
 /// Fails for a queue without a log, which cannot recognise a repeated request.
-pub(super) fn check_repeatable(queue: &Definition) -> Result<(), RequestError> {
+pub(super) fn check_repeatable(queue: &Definition, field: &str) -> Result<(), RequestError> {
     match queue.storage {
         Storage::Log => Ok(()),
         Storage::Memory(_) => {
             let why = "a temporary queue cannot recognise a repeated request";
-            Err(RequestError::field(ErrorCode::Unsupported, "publisher", why, "a Send without a publisher"))
+            Err(RequestError::field(ErrorCode::Unsupported, field, why, "a Send without it"))
         }
     }
 }
@@ -92,13 +92,13 @@ impl Sends {
         }
     }
 
-    /// Appends the validated records of a send. With `window_ms`, each has a deduplication key. `refusal` needs a window or a
+    /// Appends the validated records of a send. With `scope`, each has a deduplication key. `refusal` needs a scope or a
     /// sequence, and fails the records that are not stored already.
     pub(super) async fn append_messages(
         &self,
         ctx: &RequestContext,
         (queue, topic): (&Definition, &Topic),
-        window_ms: Option<u64>,
+        scope: Option<Scope<'_>>,
         sequence: Option<RequestSequence>,
         records: Vec<Record>,
         refusal: Option<RequestError>,
@@ -113,11 +113,8 @@ impl Sends {
         let untraced = ctx.trace.as_ref().map(|_| Box::new(RequestContext { trace: None, ..ctx.clone() }));
         let ctx = untraced.as_deref().unwrap_or(ctx);
         self.fix_start(ctx, queue).await?;
-        let placed = match window_ms {
-            Some(window_ms) => {
-                let scope = Scope { topic, partition: None, window_ms };
-                self.append_repeatable(ctx, scope, records, LastField(false), refusal).await?
-            }
+        let placed = match scope {
+            Some(scope) => self.append_repeatable(ctx, scope, records, LastField(false), refusal).await?,
             None => {
                 let lost =
                     || RequestError::outcome_unknown("the message was stored, but its offset is unknown");

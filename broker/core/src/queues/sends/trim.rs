@@ -247,6 +247,8 @@ async fn free(sends: &Sends, settled: Settled, committed: Option<Offset>) -> Res
     if let Some(window_ms) = sends.catalog.longest_window(&topic) {
         let since_ms = sends.node.now_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
+    } else if end > log.log_start() && !is_full(sends, log) {
+        sends.load_implicit_window(log).await;
     }
     let Some(permit) = permit(sends, log) else { return Ok(false) };
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);

@@ -2,17 +2,23 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    ops::Range,
     sync::Arc,
 };
 
 use tidemill_fifo::Place;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
+use tidemill_record::Record;
 use tidemill_types::Offset;
 
 use crate::{
     api::Isolation,
-    memory::Share,
-    queues::{bodies::chunk::Chunk, headers, records::unsigned},
+    memory::{Pool, Share},
+    queues::{
+        bodies::chunk::{Chunk, is_compressed},
+        headers,
+        records::unsigned,
+    },
 };
 
 /// Bytes in one read while the window is rebuilt.
@@ -21,6 +27,10 @@ const READ_BYTES: usize = 1 << 20;
 const KEY_BYTES: u64 = 64;
 /// The window's length is divided into this many generations.
 const GENERATIONS: u64 = 8;
+/// A forgetful window takes this part of what the pool would allow it, so that it leaves the configured ones their room.
+const FORGETFUL_PART: u64 = 16;
+/// The least and the most memory of a forgetful window.
+const FORGETFUL_BYTES: Range<u64> = (8 << 10)..(8 << 20);
 
 /// The deduplication keys that were appended within some time.
 pub(super) struct Window {
@@ -31,6 +41,10 @@ pub(super) struct Window {
     /// Keys that were appended up to this time are missing, because there was no memory to load them.
     missing_until_ms: i64,
     share: Share,
+    /// Set if it forgets its oldest keys instead of refusing new ones.
+    forgets_in: Option<Pool>,
+    /// A generation with this many keys is closed early.
+    generation_len: usize,
 }
 
 struct Generation {
@@ -64,9 +78,63 @@ pub(super) async fn appended_after(log: &Arc<PartitionLog>, time_ms: i64) -> Res
     Ok(low)
 }
 
+/// What a [`scan`] has read.
+pub(super) struct Scanned {
+    pub(super) bytes: usize,
+    /// The earliest append time.
+    pub(super) oldest_ms: i64,
+}
+
+/// Calls `visit` with the offset and append time of each record that a broker can have given a key. It stops after `max_bytes`.
+pub(super) async fn scan(
+    log: &Arc<PartitionLog>,
+    offsets: Range<Offset>,
+    max_bytes: usize,
+    mut visit: impl FnMut(u64, i64, &Record),
+) -> Result<Scanned, FetchError> {
+    let (mut at, mut scanned) = (offsets.start, Scanned { bytes: 0, oldest_ms: i64::MAX });
+    while at < offsets.end && scanned.bytes < max_bytes {
+        let found = read(log, at, READ_BYTES).await?;
+        for batch in found.batches.iter().take_while(|batch| batch.base_offset < offsets.end) {
+            scanned.bytes += batch.bytes.len();
+            scanned.oldest_ms = scanned.oldest_ms.min(batch.append_time_ms);
+            // Brokers write the keys, and their batches are uncompressed and can always be decoded.
+            if !is_compressed(batch)
+                && let Ok(chunk) = Chunk::decode(batch)
+            {
+                chunk
+                    .records_from(unsigned(at))
+                    .take_while(|(offset, _)| *offset < unsigned(offsets.end))
+                    .for_each(|(offset, record)| visit(offset, chunk.append_ms, &record));
+            }
+        }
+        if found.next_offset <= at {
+            return Err(FetchError::Unavailable(format!(
+                "cannot read the deduplication window at offset {at}"
+            )));
+        }
+        at = found.next_offset;
+        tokio::task::yield_now().await;
+    }
+    Ok(scanned)
+}
+
 impl Window {
     pub(super) fn new(length_ms: u64, share: Share) -> Self {
-        Self { length_ms, generations: VecDeque::new(), len: 0, missing_until_ms: i64::MIN, share }
+        Self {
+            length_ms,
+            generations: VecDeque::new(),
+            len: 0,
+            missing_until_ms: i64::MIN,
+            share,
+            forgets_in: None,
+            generation_len: usize::MAX,
+        }
+    }
+
+    /// A window that forgets its oldest keys when it is full.
+    pub(super) fn forgetful(length_ms: u64, pool: Pool) -> Self {
+        Self { forgets_in: Some(pool.clone()), ..Self::new(length_ms, Share::new(pool)) }
     }
 
     /// Reads the keys of the last `length_ms` from the log.
@@ -78,32 +146,38 @@ impl Window {
     ) -> Result<Self, FetchError> {
         let mut window = Self::new(length_ms, share);
         let end = log.high_watermark();
-        let mut at = appended_after(log, now_ms.saturating_sub_unsigned(length_ms)).await?;
-        while at < end {
-            let found = read(log, at, READ_BYTES).await?;
-            // Brokers write the keys, and their batches can always be decoded.
-            for chunk in found.batches.iter().filter_map(|batch| Chunk::decode(batch).ok()) {
-                for (offset, record) in chunk.records_from(unsigned(at)) {
-                    if let Some(key) =
-                        headers::text(&record, headers::DEDUP_KEY).and_then(|k| parse_key(k.as_bytes()))
-                    {
-                        window.insert(key, offset, chunk.append_ms);
-                    }
-                    if let Some(place) = headers::text(&record, headers::POSITION).and_then(Place::parse) {
-                        window.insert(place.lane, place.sequence, chunk.append_ms);
-                    }
-                }
-                window.shed();
+        let start = appended_after(log, now_ms.saturating_sub_unsigned(length_ms)).await?;
+        scan(log, start..end, usize::MAX, |offset, append_ms, record| {
+            let Some(words) = headers::text(record, headers::DEDUP_KEY) else { return };
+            for key in words.split(' ').filter_map(|word| parse_key(word.as_bytes())) {
+                window.insert(key, offset, append_ms);
             }
-            if found.next_offset <= at {
-                return Err(FetchError::Unavailable(format!(
-                    "cannot read the deduplication window at offset {at}"
-                )));
+            if let Some(place) = headers::text(record, headers::POSITION).and_then(Place::parse) {
+                window.insert(place.lane, place.sequence, append_ms);
             }
-            at = found.next_offset;
-            tokio::task::yield_now().await;
-        }
+            window.shed();
+        })
+        .await?;
         Ok(window)
+    }
+
+    /// The most keys that it keeps before it forgets some.
+    pub(super) fn capacity(&self) -> usize {
+        let Some(pool) = &self.forgets_in else { return usize::MAX };
+        let bytes = pool.limit(self.share.bytes()) / FORGETFUL_PART;
+        usize::try_from(bytes.clamp(FORGETFUL_BYTES.start, FORGETFUL_BYTES.end) / KEY_BYTES)
+            .unwrap_or(usize::MAX)
+    }
+
+    /// Whether `count` more keys may be inserted. A forgetful window always takes them.
+    pub(super) fn make_room(&mut self, count: usize, since_ms: i64) -> bool {
+        if self.forgets_in.is_none() {
+            return self.accepts(count, since_ms);
+        }
+        let capacity = self.capacity().max(count) as u64;
+        self.generation_len = usize::try_from(capacity / GENERATIONS).unwrap_or(usize::MAX);
+        while self.len + count as u64 > capacity && self.drop_oldest().is_some() {}
+        true
     }
 
     /// The offset of the record with this key, if it was appended after `since_ms`.
@@ -113,13 +187,16 @@ impl Window {
     }
 
     /// Whether it has every key that was appended after `since_ms`, and memory for `count` more.
-    pub(super) fn accepts(&self, count: usize, since_ms: i64) -> bool {
+    fn accepts(&self, count: usize, since_ms: i64) -> bool {
         self.missing_until_ms <= since_ms && self.share.can_add(KEY_BYTES * count as u64)
     }
 
     pub(super) fn insert(&mut self, key: u128, offset: u64, append_ms: i64) {
         let span_ms = self.length_ms / GENERATIONS;
-        if self.generations.back().is_none_or(|g| append_ms > g.first_ms.saturating_add_unsigned(span_ms)) {
+        let is_closed = |g: &Generation| {
+            append_ms > g.first_ms.saturating_add_unsigned(span_ms) || g.keys.len() >= self.generation_len
+        };
+        if self.generations.back().is_none_or(is_closed) {
             self.generations.push_back(Generation {
                 first_ms: append_ms,
                 last_ms: append_ms,
@@ -165,10 +242,20 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        config::BrokerConfig,
-        memory::{Memory, Pool},
-    };
+    use crate::{config::BrokerConfig, memory::Memory};
+
+    #[test]
+    fn a_forgetful_window_takes_every_key_and_leaves_room_for_configured_ones() {
+        let pool = Pool::fixed(1 << 20);
+        let mut window = Window::forgetful(100, pool.clone());
+        for key in 0..10_000 {
+            assert!(window.make_room(1, 900));
+            window.insert(key.into(), key, 1_000);
+        }
+        assert!((9_600..10_000_u64).all(|key| window.find(key.into(), 900) == Some(key)));
+        assert_eq!(window.find(9_000, 900), None);
+        assert!(Window::new(100, Share::new(pool)).accepts(7_000, 900));
+    }
 
     #[test]
     fn a_key_is_forgotten_after_the_window_unless_it_was_appended_again() {

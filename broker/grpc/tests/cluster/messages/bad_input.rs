@@ -35,7 +35,7 @@ async fn an_invalid_publish_writes_nothing() {
         (second(v1::Record { timestamp_ms: -1, ..good() }), InvalidArgument, "records[1].timestamp_ms"),
         (second(v1::Record { headers, ..good() }), InvalidArgument, "records[1].headers"),
         (
-            v1::PublishRequest { idempotency_key: "k".into(), ..second(good()) },
+            v1::PublishRequest { idempotency_key: "k".into(), atomic: true, ..second(good()) },
             Unsupported,
             "idempotency_key",
         ),

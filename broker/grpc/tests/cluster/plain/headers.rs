@@ -6,7 +6,6 @@ const TO_TOPIC: &str = "POST /v1/topics/t/records";
 const TO_QUEUE: &str = "POST /v1/queues/q/messages";
 const SEND: &str = "POST /tidemill.v1.Queues/Send";
 const KEY: &str = "idempotency-key";
-const IGNORED: &str = "tidemill-idempotency-key";
 
 /// The headers of each record in the first partition, as `name=value` with spaces in between.
 async fn stored_headers(broker: &Broker, topic: &str) -> Vec<String> {
@@ -69,7 +68,6 @@ async fn a_request_with_an_idempotency_key_is_stored_once() {
         {
             let reply =
                 client.send(short, &[("idempotency-key", key), ("ce-traceparent", trace)], body).await;
-            assert!(!reply.headers.contains_key(IGNORED));
             assert_eq!(reply.ok()["results"][0]["offset"], offset, "{short} {key} {body}");
         }
         for _ in 0..2 {
@@ -79,21 +77,23 @@ async fn a_request_with_an_idempotency_key_is_stored_once() {
         for headers in [&[(KEY, long.as_str())][..], &[(KEY, "k"), (KEY, "l")]].repeat(2) {
             client.send(short, headers, "z").await.ok();
         }
-        let empty = client.send(short, &[(KEY, "\"\"")], "e").await;
-        assert_eq!(empty.headers[IGNORED], "ignored");
+        for _ in 0..2 {
+            client.send(short, &[(KEY, "\"\"")], "e").await.ok();
+        }
         let values: Vec<String> =
             broker.read_all(topic, 0).await.into_iter().map(|(_, value)| value).collect();
-        assert_eq!(values, ["a", "b", "a", "j", "j", "z", "z", "e"]);
+        assert_eq!(values, ["a", "b", "a", "j", "j", "z", "z", "e", "e"]);
     }
     stop(cluster, broker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idempotency_key_that_cannot_work_is_ignored_and_the_response_says_so() {
+async fn an_idempotency_key_works_without_a_setting_or_is_refused() {
     let (cluster, broker) = start().await;
     let client = Client(&broker, Version::HTTP_2);
-    client.create("t", 1).await;
-    broker.create("once", 1, &[("dedup.window.ms", "3600000")]).await;
+    broker
+        .create("t", 1, &[("max.message.bytes", "1024"), ("message.timestamp.type", "LogAppendTime")])
+        .await;
     client.call("Queues/CreateQueue", json!({ "name": "q" })).await;
     client.call("Exchanges/CreateExchange", json!({ "name": "all", "config": { "kind": "fanout" } })).await;
     client
@@ -106,30 +106,23 @@ async fn an_idempotency_key_that_cannot_work_is_ignored_and_the_response_says_so
     let messages = json!([{ "body": base64("v") }]);
     let routed = json!({ "exchange": "all", "messages": [{ "routingKey": "q", "body": base64("v") }] });
     let requests = [
-        (TO_TOPIC, "v".to_owned()),
-        (TO_QUEUE, "v".to_owned()),
+        // The key does not count towards the topic's limit.
+        ("POST /v1/topics/t/records?timestamp_ms=5", "v".repeat(940)),
+        (TO_QUEUE, "w".to_owned()),
         (PUBLISH, json!({ "topic": "t", "records": records }).to_string()),
-        (PUBLISH, json!({ "topic": "once", "records": records, "atomic": true }).to_string()),
         (SEND, json!({ "queue": "q", "messages": messages }).to_string()),
         ("POST /tidemill.v1.Exchanges/Publish", routed.to_string()),
     ];
     for (line, body) in requests.iter().chain(&requests) {
-        let reply = client.send(line, &[JSON, (KEY, "k")], body.clone()).await;
-        assert_eq!(
-            reply.headers.get(IGNORED).map(|value| value.to_str().unwrap()),
-            Some("ignored"),
-            "{line} {}",
-            reply.json
-        );
-        reply.ok();
+        client.send(line, &[JSON, (KEY, "k")], body.clone()).await.ok();
     }
-    for (topic, count) in [("t", 4), ("q", 6), ("once", 2)] {
+    for (topic, count) in [("t", 2), ("q", 3)] {
         assert_eq!(broker.read_all(topic, 0).await.len(), count, "{topic}");
     }
-    assert!(broker.metric("tidemill_broker_ignored_idempotency_keys_total").total_cmp(&12.0).is_eq());
+    assert!(broker.fetch("t", 0, 0, true, 0).await.records[0].timestamp_ms > 5);
 
-    // A key in the request itself is a demand.
-    let in_query = client.send(&format!("{TO_TOPIC}?idempotency_key=k"), &[], "v").await;
-    in_query.assert_error(501, "UNSUPPORTED", "dedup.window.ms");
+    let atomic = json!({ "topic": "t", "records": records, "atomic": true });
+    let refused = client.send(PUBLISH, &[JSON, (KEY, "k")], atomic.to_string()).await;
+    refused.assert_error(501, "UNSUPPORTED", "atomic");
     stop(cluster, broker).await;
 }
