@@ -32,4 +32,5 @@ mod security;
 mod transactions;
 mod upgrade;
 mod verify;
+mod ways;
 mod zones;

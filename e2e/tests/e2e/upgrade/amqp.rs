@@ -65,8 +65,17 @@ impl Amqp {
 
     /// The message is stored before the next call returns.
     pub(crate) fn publish(&mut self, method: BasicPublish, properties: &Properties) -> Result<()> {
+        self.publish_body(method, properties, &Bytes::from_static(b"message"))
+    }
+
+    pub(crate) fn publish_body(
+        &mut self,
+        method: BasicPublish,
+        properties: &Properties,
+        body: &Bytes,
+    ) -> Result<()> {
         let mut encoder = Encoder::new(FRAME_MAX);
-        encoder.content(CHANNEL, &method.into(), properties, &Bytes::from_static(b"message"));
+        encoder.content(CHANNEL, &method.into(), properties, body);
         Ok(self.stream.write_all(&encoder.take().concat())?)
     }
 

@@ -16,9 +16,20 @@ pub(crate) struct Request(BufReader<StreamOwned<ClientConnection, TcpStream>>);
 impl Request {
     /// `line` has the method and the path.
     pub(crate) fn send(secure: &SecureCluster, address: SocketAddr, line: &str, body: &str) -> Result<Self> {
+        Self::send_with(secure, address, line, "", body)
+    }
+
+    /// Each line of the `further` headers has its line break.
+    pub(crate) fn send_with(
+        secure: &SecureCluster,
+        address: SocketAddr,
+        line: &str,
+        further: &str,
+        body: &str,
+    ) -> Result<Self> {
         let mut stream = tls_stream(address, &secure.ca_file())?;
         let headers = format!("Authorization: Bearer {}\r\nContent-Length: {}", secure.admin, body.len());
-        write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}")?;
+        write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n{further}{headers}\r\n\r\n{body}")?;
         stream.flush()?;
         Ok(Self(BufReader::new(stream)))
     }
