@@ -8,8 +8,8 @@ use std::{
 use tidemill_types::{GroupConfig, GroupMode, GroupName, PartitionId, TopicName};
 
 use crate::{
-    Assignment, Committed, Declaration, Group, GroupError, GroupState, MemberId, Now, OwnerZones, Settings,
-    Summary, Topics,
+    Assignment, Committed, Declaration, Group, GroupError, GroupState, History, MemberId, Now, OwnerZones,
+    Settings, Summary, Topics,
     log::{self, Key, Record, Value},
     model::{Alive, Member},
     topics::Patterns,
@@ -128,6 +128,8 @@ impl Coordinator {
             }
             (Key::Declared(_), Some(Value::Declared(d))) => group.declared.clone_from(d),
             (Key::Declared(_), _) => group.declared = Declaration::default(),
+            (Key::History(_), Some(Value::History(history))) => group.history.clone_from(history),
+            (Key::History(_), _) => group.history = History::default(),
         }
     }
 
@@ -356,6 +358,7 @@ pub(crate) struct Dirty {
     pub(crate) told: BTreeSet<MemberId>,
     pub(crate) offsets: BTreeSet<PartitionId>,
     pub(crate) notes: BTreeSet<PartitionId>,
+    pub(crate) history: bool,
 }
 
 impl Dirty {
@@ -378,6 +381,9 @@ impl Dirty {
             records.push(Record::group(name, &group.state));
         }
         records.extend(self.notes.iter().map(|p| Record::note(name, *p, &group.state)));
+        if self.history {
+            records.push(Record::history(name, &group.state.history));
+        }
         for id in &self.members {
             records.push(Record::member(name, id, group.state.members.get(id)));
         }

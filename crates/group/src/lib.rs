@@ -22,6 +22,7 @@ pub mod classic;
 mod coordinator;
 mod crashes;
 mod error;
+mod history;
 pub mod log;
 mod model;
 mod notes;
@@ -35,12 +36,15 @@ mod topics;
 pub use coordinator::{Coordinator, Effects, Outcome};
 pub use crashes::Crashes;
 pub use error::GroupError;
+pub use history::{Api, History};
 pub use model::{
     Assignment, CommitOrder, Committed, Declaration, Group, GroupState, MAX_RESETS, Member, MemberId, Now,
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use notes::{FailingRecord, PartitionNote};
-pub use ops::{Enrolment, MAX_ZONE_BYTES, NO_TOPICS, NotCopied, OwnerZones, Poll, PollAction, StreamId};
+pub use ops::{
+    Enrolment, MAX_ZONE_BYTES, NO_TOPICS, NotCopied, OwnerZones, Poll, PollAction, Start, StreamId,
+};
 pub use report::{HandlerReport, MAX_REPORTED_PARTITIONS, PartitionReport};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Hold, Join, Leave, Release, Released, Reset, ResetOutcome,

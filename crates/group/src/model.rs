@@ -59,7 +59,8 @@ pub struct Settings {
     pub disconnect_grace: Duration,
     /// How long a group's members must not change before partitions are swapped between zones. For owners, it is a multiple.
     pub zone_settle: Duration,
-    /// Offsets of an empty group are forgotten after, unless the group is declared or configures its own retention.
+    /// An undeclared group without a retention of its own is idle after this time without members. Kafka's groups then lose
+    /// their offsets, and others can be [evicted](crate::Coordinator::idle_groups).
     pub offsets_retention: Duration,
     /// Members of one group.
     pub max_members: usize,
@@ -187,6 +188,8 @@ pub struct GroupState {
     pub staged: BTreeMap<i64, Staged>,
     /// Read them with [`Self::note`].
     pub notes: BTreeMap<PartitionId, crate::PartitionNote>,
+    /// What it remembers of earlier members.
+    pub history: crate::History,
 }
 
 /// The offsets that an unfinished transaction has staged for a group.

@@ -99,6 +99,8 @@ fn retarget(g: &mut Group, topics: &Topics, owners: Option<&OwnerZones>, now: No
         target = locality.adjust(&target, dirty.repair);
     }
     let moved = target.iter().any(|(id, t)| g.state.members.get(id).is_some_and(|m| m.target != *t));
+    g.state.begin_created(topics, &counts, now, dirty);
+    dirty.history |= g.state.note_subscriptions(topics);
     if !dirty.group && !moved && counts == g.state.topics {
         return;
     }
@@ -127,7 +129,7 @@ fn begin_added(g: &mut Group, counts: &BTreeMap<TopicId, u32>, now: Now, dirty: 
     for (topic, count) in counts {
         let partition = |index| PartitionId { topic: *topic, index };
         let Some(before) = g.state.topics.get(topic).filter(|n| *n < count) else { continue };
-        if g.state.offsets.range(partition(0)..=partition(u32::MAX)).next().is_none() {
+        if g.state.committed_partitions(*topic).next().is_none() {
             continue;
         }
         for p in (*before..*count).map(partition) {

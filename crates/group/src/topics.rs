@@ -109,6 +109,11 @@ impl Topics {
         self.mirrored.get(&id) == Some(&true)
     }
 
+    /// The highest id that it has seen. Any topic that is created later has a higher one.
+    pub(crate) fn newest(&self) -> TopicId {
+        self.highest
+    }
+
     /// A topic by name.
     #[must_use]
     pub fn get(&self, name: &TopicName) -> Option<TopicEntry> {

@@ -6,7 +6,7 @@ use tidemill_types::{GroupName, PartitionId};
 
 use super::{ClassicError, ClassicGroup, ClassicMember, Identity, Phase, rebalance};
 use crate::{
-    Commit, CommitDone, Committed, Coordinator, Effects, GroupError, GroupState, MemberId, Now, Outcome,
+    Api, Commit, CommitDone, Committed, Coordinator, Effects, GroupError, GroupState, MemberId, Now, Outcome,
     Reset, settle, topics::Patterns,
 };
 
@@ -80,7 +80,7 @@ impl Coordinator {
             Ok(Phase::Completing) => Outcome::refused(ClassicError::RebalanceInProgress.into()),
             Ok(_) => self.commit_with(
                 Commit { group: who.group, member: Some((who.member, generation)), number: 0, offsets },
-                true,
+                Api::Kafka,
                 now,
             ),
         }

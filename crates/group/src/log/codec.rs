@@ -83,6 +83,7 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, RecordError> {
             | (Key::Declared(_), Some(Value::Declared(_)))
             | (Key::Staged(..), Some(Value::Staged(_)))
             | (Key::Note(..), Some(Value::Note(_)))
+            | (Key::History(_), Some(Value::History(_)))
     );
     if fits {
         Ok(Record { key, value })

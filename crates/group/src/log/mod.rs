@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
 use crate::{
-    CommitOrder, Committed, Declaration, GroupState, Member, MemberId, PartitionNote, Staged,
+    CommitOrder, Committed, Declaration, GroupState, History, Member, MemberId, PartitionNote, Staged,
     classic::{ClassicGroup, ClassicMember},
 };
 
@@ -33,6 +33,8 @@ pub enum Key {
     Staged(GroupName, i64),
     /// What is noted about a partition. Requires feature level 20.
     Note(GroupName, PartitionId),
+    /// What the group remembers of earlier members. Requires feature level 20.
+    History(GroupName),
 }
 
 /// The value of a record. The first variants are in the same order as those of [`Key`].
@@ -60,6 +62,8 @@ pub enum Value {
     ZonedMember(Box<Member>, String),
     /// What is noted about a partition. Requires feature level 20.
     Note(PartitionNote),
+    /// What a group remembers of earlier members. Requires feature level 20.
+    History(History),
 }
 
 /// A group without its members and offsets.
@@ -91,6 +95,7 @@ impl Key {
             | Self::Member(g, _)
             | Self::Offset(g, _)
             | Self::Declared(g)
+            | Self::History(g)
             | Self::Staged(g, _)
             | Self::Note(g, _) => g,
         }
@@ -140,6 +145,12 @@ impl Record {
         Self { key: Key::Declared(name.clone()), value }
     }
 
+    /// An empty history is no record.
+    pub(crate) fn history(name: &GroupName, history: &History) -> Self {
+        let value = (*history != History::default()).then(|| Value::History(history.clone()));
+        Self { key: Key::History(name.clone()), value }
+    }
+
     /// About how many bytes it takes.
     #[must_use]
     pub fn size(&self) -> usize {
@@ -165,6 +176,7 @@ impl Record {
             }
             Some(Value::Offset(c) | Value::Numbered(c, _) | Value::Copied(c)) => 48 + c.metadata.len(),
             Some(Value::Note(_)) => 64,
+            Some(Value::History(history)) => 16 + history.size(),
             Some(Value::Staged(staged)) => staged.size(),
             Some(Value::Declared(d)) => {
                 let names: usize = d.topics.iter().map(|t| t.as_str().len() + 2).sum();

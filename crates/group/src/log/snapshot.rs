@@ -27,7 +27,9 @@ pub(crate) fn part(
         let declared = std::iter::once(Record::declared(name, &g.state.declared));
         let staged = g.state.staged.iter().map(|(producer, s)| Record::staged(name, *producer, Some(s)));
         let notes = g.state.notes.keys().map(|p| Record::note(name, *p, &g.state));
-        for r in group.chain(members).chain(offsets).chain(declared).chain(staged).chain(notes) {
+        let history = [Record::history(name, &g.state.history)];
+        for r in group.chain(members).chain(offsets).chain(declared).chain(staged).chain(notes).chain(history)
+        {
             // An empty declaration is no record: what made it empty was written when it was.
             if !behind(&r.key) || r.value.is_none() {
                 continue;
@@ -52,5 +54,6 @@ fn rank(k: &Key) -> (u8, &str, Option<tidemill_types::PartitionId>, i64) {
         Key::Declared(_) => (3, "", None, 0),
         Key::Staged(_, producer) => (4, "", None, *producer),
         Key::Note(_, p) => (5, "", Some(*p), 0),
+        Key::History(_) => (6, "", None, 0),
     }
 }

@@ -3,7 +3,7 @@
 use tidemill_types::PartitionId;
 
 use crate::{
-    Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, GroupError, Member, Now, Outcome,
+    Api, Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, GroupError, Member, Now, Outcome,
     Rules, Topics, log::Record,
 };
 
@@ -17,20 +17,25 @@ impl Coordinator {
     /// In the outcome: `UnknownGroup`, `UnknownMember`, `Fenced`, `NotEmpty`, `TooMany`, `Mode`; per partition `Fenced`,
     /// `Invalid`.
     pub fn commit(&mut self, commit: Commit, now: Now) -> Outcome<Vec<Result<CommitDone, GroupError>>> {
-        self.commit_with(commit, false, now)
+        self.commit_with(commit, Api::Native, now)
     }
 
-    /// With `any_partition`, a member that [`is_current`] may also commit partitions that it does not own.
-    pub(crate) fn commit_with(
+    /// [`Self::commit`] through any API. With Kafka's, a member that has given up no partition since its request may also commit
+    /// partitions that it does not own.
+    ///
+    /// # Errors
+    /// As [`Self::commit`].
+    pub fn commit_with(
         &mut self,
         commit: Commit,
-        any_partition: bool,
+        api: Api,
         now: Now,
     ) -> Outcome<Vec<Result<CommitDone, GroupError>>> {
         if let Err(e) = self.check_commit(&commit) {
             return Outcome::refused(e);
         }
         let (max, rules) = (self.settings.max_metadata, self.settings.rules);
+        let (any_partition, is_consumer) = (api == Api::Kafka, self.is_consumer(&commit, api));
         let name = commit.group;
         let mut records = Vec::with_capacity(commit.offsets.len() + 1);
         let noted = if commit.member.is_none() { commit.offsets.as_slice() } else { &[] };
@@ -75,7 +80,15 @@ impl Coordinator {
             });
             answer.push(verdict);
         }
+        if is_consumer {
+            records.extend(self.note_api(&name, api));
+        }
         Outcome { effects: Effects { records, ..Effects::default() }, answer: Ok(answer) }
+    }
+
+    /// Whether a commit shows which API the group's consumers use. Kafka's tools reset any group by a commit without a member.
+    pub(super) fn is_consumer(&self, commit: &Commit, api: Api) -> bool {
+        api == Api::Native || commit.member.is_some() || self.group(&commit.group).is_none()
     }
 
     pub(super) fn check_commit(&self, commit: &Commit) -> Result<(), GroupError> {

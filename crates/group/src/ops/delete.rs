@@ -3,7 +3,7 @@
 use tidemill_types::GroupName;
 
 use crate::{
-    Coordinator, Declaration, Effects, GroupError, GroupState, Outcome,
+    Coordinator, Declaration, Effects, GroupError, GroupState, History, Outcome,
     log::{Key, Record},
 };
 
@@ -42,5 +42,7 @@ pub(super) fn last_records(name: &GroupName, state: &GroupState) -> impl Iterato
     let declared = (state.declared != none).then(|| Record::declared(name, &none));
     let notes: Vec<Record> =
         state.notes.keys().map(|p| Record { key: Key::Note(name.clone(), *p), value: None }).collect();
-    declared.into_iter().chain(notes).chain([Record::gone(name)])
+    let empty = History::default();
+    let history = (state.history != empty).then(|| Record::history(name, &empty));
+    declared.into_iter().chain(notes).chain(history).chain([Record::gone(name)])
 }

@@ -3,8 +3,8 @@
 use tidemill_types::GroupName;
 
 use crate::{
-    Assignment, Coordinator, Effects, Group, GroupError, Join, Member, MemberId, Now, Outcome, ResumeKey,
-    Subscription,
+    Api, Assignment, Coordinator, Effects, Group, GroupError, Join, Member, MemberId, Now, Outcome,
+    ResumeKey, Subscription,
     coordinator::Dirty,
     model::Alive,
     settle,
@@ -24,7 +24,11 @@ impl Coordinator {
     ///
     /// # Errors
     /// In the outcome: `Mode`, `Invalid`, `TooMany`, `MemberInUse`, `InstanceInUse`, and for a resumption `UnknownMember` or `Fenced`.
-    pub fn join(&mut self, mut join: Join, now: Now) -> Outcome<Assignment> {
+    pub fn join(&mut self, join: Join, now: Now) -> Outcome<Assignment> {
+        self.join_with(join, Api::Native, now)
+    }
+
+    pub(super) fn join_with(&mut self, mut join: Join, api: Api, now: Now) -> Outcome<Assignment> {
         if let Err(e) = self.check_join(&join) {
             return Outcome::refused(e);
         }
@@ -76,7 +80,9 @@ impl Coordinator {
             return Outcome::refused(GroupError::TooMany { what: "members in a group", max });
         }
         let defaults = (self.settings.session, self.settings.rebalance);
+        let stores_history = self.stores_notes;
         let effects = self.edit(&name, now, |g, dirty| {
+            dirty.history |= stores_history && g.state.note_api(api);
             enter(g, join, before, defaults, dirty);
             g.early_zones.remove(&id);
             g.early_zones.extend(early_zone.map(|zone| (id.clone(), zone)));

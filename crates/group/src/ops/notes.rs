@@ -8,7 +8,7 @@ use crate::{
 };
 
 impl Coordinator {
-    /// Lets it write notes, which requires feature level 20. Until then, no failure outlives its member.
+    /// Lets it write notes and histories, which requires feature level 20. Until then, no failure outlives its member.
     pub fn allow_notes(&mut self) {
         self.stores_notes = true;
     }

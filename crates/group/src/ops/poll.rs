@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use tidemill_types::{GroupName, PartitionId, TopicName};
 
 use crate::{
-    Assignment, Coordinator, GroupError, Heartbeat, Join, MemberId, Now, Outcome, Subscription,
+    Api, Assignment, Coordinator, GroupError, Heartbeat, Join, MemberId, Now, Outcome, Subscription,
     classic::ClassicError,
 };
 
@@ -86,7 +86,7 @@ impl Coordinator {
                     zone,
                     resume: None,
                 };
-                self.join(join, now)
+                self.join_with(join, Api::Kafka, now)
             }
             PollAction::Continue(epoch) => {
                 let Some((g, m)) = state.and_then(|g| Some((g, g.state.members.get(&member)?))) else {

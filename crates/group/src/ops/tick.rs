@@ -45,7 +45,7 @@ impl Coordinator {
         effects
     }
 
-    /// Forgets the offsets of groups that have been empty for long enough, and those of topics that are gone for good; then
+    /// Forgets the offsets of groups that have been empty beyond their retention, and those of topics that are gone for good; then
     /// groups of which nothing is left. `wall_ms` has to be a time that surely has passed.
     pub fn expire_offsets(&mut self, wall_ms: i64) -> Effects {
         let mut effects = Effects::default();
@@ -64,6 +64,9 @@ impl Coordinator {
             let is_held = g.config.as_ref().is_some_and(|c| c.is_held());
             let keep = if is_held { Duration::MAX } else { keep.map_or(default, Duration::from_millis) };
             let keep = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
+            // The default applies only to Kafka's groups, and to groups that have no position.
+            let has_limit = g.state.is_kafka_group()
+                || g.config.as_ref().is_some_and(|c| c.offsets_retention_ms.is_some());
             let topics = &self.topics;
             // A copy may not have changed for long, so its retention starts when its topic is promoted.
             for (p, c) in g.state.offsets.iter_mut().filter(|(_, c)| c.copied) {
@@ -78,7 +81,7 @@ impl Coordinator {
                 .iter()
                 .filter(|(p, c)| {
                     // A group without a configuration has no hold, but may have got a longer retention after the backup.
-                    let is_kept = c.copied || (g.config.is_none() && topics.is_held(p.topic));
+                    let is_kept = !has_limit || c.copied || (g.config.is_none() && topics.is_held(p.topic));
                     let idle = g.state.empty_since_ms.filter(|_| !is_kept).map(|t| t.max(c.commit_ms));
                     topics.is_gone(p.topic) || idle.is_some_and(|t| t.saturating_add(keep) <= wall_ms)
                 })
@@ -97,12 +100,32 @@ impl Coordinator {
                 effects.records.push(Record::offset(&name, p, None));
             }
             let unused = g.state.empty_since_ms.is_some_and(|t| t.saturating_add(keep) <= wall_ms);
-            let held = configured || g.state.declared.claim.is_some();
+            let awaits_topics = !has_limit && !g.state.history.patterns.is_empty();
+            let held = configured || awaits_topics || g.state.declared.claim.is_some();
             if g.state.members.is_empty() && g.state.offsets.is_empty() && unused && !held {
                 effects.records.extend(last_records(&name, &g.state));
                 self.groups.remove(&name);
             }
         }
         effects
+    }
+
+    /// The groups that may be deleted if memory runs out, each with the time of its last use. They are undeclared, set no
+    /// retention, and have been without members and commits for the default. `wall_ms` has to be a time that surely has passed.
+    pub fn idle_groups(&self, wall_ms: i64) -> impl Iterator<Item = (i64, &GroupName)> {
+        let default_ms = i64::try_from(self.settings.offsets_retention.as_millis()).unwrap_or(i64::MAX);
+        self.groups.iter().filter_map(move |(name, Group { state, config, .. })| {
+            let mut used_ms = state.empty_since_ms?;
+            for (p, committed) in &state.offsets {
+                if committed.copied || self.topics.is_held(p.topic) {
+                    return None;
+                }
+                used_ms = used_ms.max(committed.commit_ms);
+            }
+            let is_kept = state.declared.keeps_offsets()
+                || !state.staged.is_empty()
+                || config.as_ref().is_some_and(|c| c.is_held() || c.offsets_retention_ms.is_some());
+            (!is_kept && used_ms.saturating_add(default_ms) <= wall_ms).then_some((used_ms, name))
+        })
     }
 }

@@ -7,7 +7,7 @@ use tidemill_types::{GroupName, PartitionId};
 
 use super::commit::{grant, is_current};
 use crate::{
-    Commit, Coordinator, Effects, GroupError, Now, Outcome, Staged,
+    Api, Commit, Coordinator, Effects, GroupError, Now, Outcome, Staged,
     log::{Key, Record, Value},
 };
 
@@ -78,6 +78,8 @@ impl Coordinator {
         if let Err(e) = self.check_staging(&commit, member_optional) {
             return Outcome::refused(e);
         }
+        let api = if member_optional { Api::Kafka } else { Api::Native };
+        let is_consumer = self.is_consumer(&commit, api);
         let name = commit.group;
         let earlier =
             self.group(&name).and_then(|g| g.staged.get(&producer_id)).filter(|s| s.number == number);
@@ -94,6 +96,9 @@ impl Coordinator {
         let (g, _) = self.group_to_write(&name, noted, now, &mut records);
         records.push(Record::staged(&name, producer_id, Some(&staged)));
         g.state.staged.insert(producer_id, staged);
+        if is_consumer {
+            records.extend(self.note_api(&name, api));
+        }
         Outcome { effects: Effects { records, ..Effects::default() }, answer: Ok(true) }
     }
 

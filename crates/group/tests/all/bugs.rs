@@ -109,11 +109,11 @@ fn bug_16_a_fetch_with_a_stale_epoch_is_an_error_and_never_no_offset() {
 #[test]
 fn bug_17_expiry_and_a_later_commit_replay_to_the_same_map() {
     let mut w = World::new(2);
-    w.commit(None, p(0), 5).unwrap();
-    w.commit(None, p(1), 6).unwrap();
+    w.commit_from_kafka(p(0), 5);
+    w.commit_from_kafka(p(1), 6);
     let week = 7 * 24 * 3_600 * 1_000;
     w.now.wall_ms += week / 2;
-    w.commit(None, p(1), 7).unwrap();
+    w.commit_from_kafka(p(1), 7);
     let effects = w.c.expire_offsets(w.now.wall_ms + week / 2);
     w.wrote(effects);
     assert_eq!((w.offset(p(0)), w.offset(p(1))), (None, Some(7)));

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use tidemill_group::{Commit, Committed, Coordinator, Effects, NotCopied, Now, Reset, Settings, Topics};
-use tidemill_types::TopicId;
+use tidemill_types::{GroupConfig, TopicId};
 
 use crate::harness::{committed, group, join, orders, p, reset};
 
@@ -97,6 +97,9 @@ fn a_group_with_members_or_a_topic_that_has_left_its_source_gets_no_copy() {
 #[test]
 fn the_retention_of_a_copy_starts_at_the_promotion() {
     let mut pair = Pair::mirroring();
+    let config =
+        GroupConfig { offsets_retention_ms: Some(7 * DAY_MS.unsigned_abs()), ..GroupConfig::default() };
+    pair.live.set_config(&group(), Some(Arc::new(config)), Now::default());
     pair.copy(5);
     pair.expire(100);
     assert_eq!(pair.stored(), Some((5, true)));

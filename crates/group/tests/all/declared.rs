@@ -88,10 +88,10 @@ fn a_declared_group_keeps_its_offsets_also_after_its_claim_is_released() {
     for topics in [vec![name("orders")], Vec::new()] {
         let mut w = World::new(2);
         let topics = topics.into_iter().collect();
+        w.commit_from_kafka(p(0), 40);
         let outcome =
             w.c.declare(Declare { group: group(), claim: claim("1", "o"), from_uid: None, topics }, w.now);
         w.took(outcome).unwrap();
-        w.commit(None, p(0), 40).unwrap();
         assert_eq!(offset_after(&mut w, 8), Some(40));
         assert_eq!(release(&mut w, "1", false), Ok(Released::Done));
         w.fail_over(orders(2));
@@ -100,7 +100,7 @@ fn a_declared_group_keeps_its_offsets_also_after_its_claim_is_released() {
         // A new group with the same name has the default retention.
         let deleted = w.c.delete(&group());
         w.took(deleted).unwrap();
-        w.commit(None, p(0), 5).unwrap();
+        w.commit_from_kafka(p(0), 5);
         assert_eq!([offset_after(&mut w, 6), offset_after(&mut w, 7)], [Some(5), None]);
     }
 }
@@ -134,7 +134,7 @@ fn offsets_do_not_expire_while_their_group_is_held() {
 #[test]
 fn a_group_without_a_configuration_keeps_its_offsets_in_a_held_topic() {
     let mut w = World::new(2);
-    w.commit(None, p(0), 40).unwrap();
+    w.commit_from_kafka(p(0), 40);
     for (is_held, expected) in [(true, Some(40)), (false, None)] {
         let mut topics = Topics::clone(&orders(2));
         topics.set_held(p(0).topic, is_held);

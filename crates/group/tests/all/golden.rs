@@ -1,7 +1,8 @@
 //! Golden bytes of the offsets topic: what was written once is read for ever.
 
 use tidemill_group::{
-    CommitOrder, Committed, Declaration, FailingRecord, Member, PartitionNote, ResetDone, Subscription,
+    Api, CommitOrder, Committed, Declaration, FailingRecord, History, Member, PartitionNote, ResetDone,
+    Subscription,
     log::{GroupValue, Key, Record, RecordError, Value, decode, encode},
 };
 use tidemill_types::{Claim, TopicId};
@@ -51,6 +52,12 @@ pub(crate) fn samples() -> Vec<(&'static str, Record, &'static str, Option<&'sta
         is_dead_letter: true,
     };
     let note = PartitionNote { failing: Some(failing), redriven_until: Some(9) };
+    let history = History {
+        api: Api::Native,
+        names: [(name("t"), TopicId(3))].into(),
+        patterns: [("a.*".to_owned(), TopicId(4))].into(),
+        started: Some(TopicId(5)),
+    };
     let g = group();
     vec![
         (
@@ -104,6 +111,12 @@ pub(crate) fn samples() -> Vec<(&'static str, Record, &'static str, Option<&'sta
             Record { key: Key::Note(g.clone(), p(3)), value: Some(Value::Note(note)) },
             "01050762696c6c696e670103",
             Some("010a 01 08 05 0c 010e 0110 01 0112"),
+        ),
+        (
+            "history",
+            Record { key: Key::History(g.clone()), value: Some(Value::History(history)) },
+            "01060762696c6c696e67",
+            Some("010b 02 01 0174 03 01 03612e2a 04 0105"),
         ),
         (
             "declared",

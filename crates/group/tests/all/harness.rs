@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemill_group::{
-    Assignment, Commit, CommitDone, Committed, Coordinator, Effects, GroupError, Heartbeat, Join, Leave,
+    Api, Assignment, Commit, CommitDone, Committed, Coordinator, Effects, GroupError, Heartbeat, Join, Leave,
     MemberId, Now, Outcome, Reset, ResetOutcome, Settings, Subscription, TopicEntry, Topics,
     log::{self, Record},
 };
-use tidemill_types::{GroupName, PartitionId, TopicId, TopicName};
+use tidemill_types::{GroupConfig, GroupName, PartitionId, TopicId, TopicName};
 
 pub(crate) fn group() -> GroupName {
     GroupName::new("billing").unwrap()
@@ -161,6 +161,20 @@ impl World {
         };
         let outcome = self.c.commit(commit, self.now);
         self.took(outcome).and_then(|mut each| each.remove(0))
+    }
+
+    /// Commits as a Kafka consumer that assigns its partitions itself.
+    pub(crate) fn commit_from_kafka(&mut self, p: PartitionId, offset: i64) {
+        self.c.allow_notes();
+        let commit =
+            Commit { group: group(), member: None, number: 0, offsets: vec![(p, committed(offset))] };
+        let outcome = self.c.commit_with(commit, Api::Kafka, self.now);
+        assert_eq!(self.took(outcome), Ok(vec![Ok(CommitDone::Written)]));
+    }
+
+    pub(crate) fn configure(&mut self, config: GroupConfig) {
+        let effects = self.c.set_config(&group(), Some(Arc::new(config)), self.now);
+        self.wrote(effects);
     }
 
     pub(crate) fn reset(&mut self, r: Reset) -> Result<ResetOutcome, GroupError> {

@@ -10,6 +10,7 @@ mod corpus;
 mod declared;
 mod golden;
 mod harness;
+mod history;
 mod membership;
 mod notes;
 mod offsets;

@@ -59,9 +59,13 @@ fn from_outside_only_while_nobody_is_in() {
 #[test]
 fn offsets_of_an_empty_group_expire_and_those_of_a_running_one_do_not() {
     let mut w = World::new(1);
+    let week = 7 * 24 * 3_600 * 1_000_i64;
+    w.configure(tidemill_types::GroupConfig {
+        offsets_retention_ms: Some(week.unsigned_abs()),
+        ..Default::default()
+    });
     let a = w.join("a");
     w.commit(Some(("a", a.epoch)), p(0), 1).unwrap();
-    let week = 7 * 24 * 3_600 * 1_000;
     w.now.wall_ms += 10 * week;
     let effects = w.c.expire_offsets(w.now.wall_ms);
     assert!(effects.is_empty(), "a member is there");
@@ -70,9 +74,8 @@ fn offsets_of_an_empty_group_expire_and_those_of_a_running_one_do_not() {
     assert!(w.c.expire_offsets(left + week - 1).is_empty());
     let effects = w.c.expire_offsets(left + week);
     w.wrote(effects);
-    assert!(w.c.is_empty());
     w.fail_over(orders(1));
-    assert!(w.c.is_empty());
+    assert_eq!(w.offset(p(0)), None);
 }
 
 #[test]

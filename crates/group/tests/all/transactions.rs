@@ -63,6 +63,7 @@ fn staged_offsets_count_only_after_a_commit_marker() {
 #[test]
 fn bug_17_a_transaction_takes_effect_at_its_marker_and_holds_off_expiry() {
     let mut w = World::new(1);
+    w.configure(tidemill_types::GroupConfig { offsets_retention_ms: Some(1), ..Default::default() });
     w.commit(None, p(0), 1).unwrap();
     stage(&mut w, 1, request(None, &[(0, 5)])).unwrap();
     w.commit(None, p(0), 9).unwrap();
@@ -74,7 +75,7 @@ fn bug_17_a_transaction_takes_effect_at_its_marker_and_holds_off_expiry() {
     assert_eq!(offset(&w), (Some(5), false));
     let effects = w.c.expire_offsets(i64::MAX);
     w.wrote(effects);
-    assert_eq!((offset(&w), w.c.len()), ((None, false), 0));
+    assert_eq!(offset(&w), (None, false));
 }
 
 /// Staged offsets are an ordinary keyed record, and the marker leaves a tombstone for it.
