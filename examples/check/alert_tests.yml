@@ -237,6 +237,31 @@ tests:
       - {alertname: TidemillDeadLetters, eval_time: 25m, exp_alerts: []}
       - {alertname: TidemillDeadLetters, eval_time: 35m, exp_alerts: *dead-letters}
       - {alertname: TidemillDeadLetters, eval_time: 50m, exp_alerts: []}
+  - name: A group alerts before retention overtakes it, and for an hour after its first loss.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_group_expiring_records{tidemill_dev_cluster="a", group="billing"}
+        values: 100x10 0x90
+      - series: tidemill_broker_group_lost_records_total{tidemill_dev_cluster="a", group="billing"}
+        values: _x10 100x90
+    alert_rule_test:
+      - alertname: TidemillGroupNearRetention
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
+            exp_annotations:
+              summary: Retention soon deletes records that group billing has not read.
+              runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
+      - {alertname: TidemillGroupLostRecords, eval_time: 5m, exp_alerts: []}
+      - alertname: TidemillGroupLostRecords
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
+            exp_annotations:
+              summary: Records were deleted before group billing read them.
+              runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
+      - {alertname: TidemillGroupNearRetention, eval_time: 15m, exp_alerts: []}
+      - {alertname: TidemillGroupLostRecords, eval_time: 80m, exp_alerts: []}
   - name: A certificate of ten minutes is quiet while it is renewed, even two minutes late, and alerts once for all members when it is not.
     interval: 20s
     input_series:

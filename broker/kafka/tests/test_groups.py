@@ -1,5 +1,7 @@
 """Consumer groups and transactions, with confluent-kafka."""
 
+import json
+
 import pytest
 from cluster import wait_until
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicPartition
@@ -69,6 +71,23 @@ def test_offsets_and_resets_are_shared_with_grpc_groups(cluster, name, kind):
     with cluster.consumer(name) as consumer:
         consumer.subscribe([name])
         assert read(consumer, 3) == [b"0", b"1", b"2"]
+
+
+@pytest.mark.parametrize("kind", ["eager", "uniform"])
+def test_a_declared_start_replaces_the_clients_reset_policy(cluster, name, kind, tmp_path):
+    cluster.write(name, [b"old"])
+    manifest = tmp_path / "group.json"
+    spec = {"groupName": name, "topics": [name], "startAt": "latest"}
+    kind_and_name = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "ConsumerGroup", "metadata": {"name": kind}}
+    manifest.write_text(json.dumps({**kind_and_name, "spec": {"clusterRef": {"name": "demo"}, **spec}}))
+    cluster.cli("apply", "-f", str(manifest))
+    with cluster.consumer(name, **KINDS[kind]) as consumer:
+        consumer.subscribe([name])
+        poll_until([consumer], lambda _: committed(cluster, name) == {(name, 0): 1})
+    cluster.write(name, [b"new"])
+    with cluster.consumer(name, **KINDS[kind]) as consumer:
+        consumer.subscribe([name])
+        assert read(consumer, 1) == [b"new"]
 
 
 def test_any_group_id_and_an_offset_beyond_the_end_are_accepted(cluster, name):

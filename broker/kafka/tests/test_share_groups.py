@@ -211,12 +211,33 @@ def test_sessions_are_checked_and_limited(cluster, name):
 
 @pytest.mark.parametrize(
     ("key", "value"),
-    [("share.auto.offset.reset", "none"), ("share.isolation.level", "read_uncommitted"), ("no.such", "1")],
+    [
+        ("share.auto.offset.reset", "none"),
+        ("share.isolation.level", "read_uncommitted"),
+        ("consumer.session.timeout.ms", "5"),
+        ("errors.deadletterqueue.copy.record.enable", "yes"),
+        ("no.such", "1"),
+    ],
 )
 def test_a_refused_group_key_is_named(cluster, name, key, value):
     error = error_of(configure(cluster, name, **{key: value}))
     assert error.code() == KafkaError.INVALID_CONFIG
     assert key in error.str()
+
+
+def test_a_consumer_group_takes_a_session_timeout_and_keeps_its_start(cluster, name):
+    cluster.write(name, [b"0"])
+    config = {"consumer_session_timeout_ms": 50_000, "errors_deadletterqueue_copy_record_enable": "false"}
+    (future,) = configure(cluster, name, **config).values()
+    future.result()
+    (future,) = cluster.admin.describe_configs([ConfigResource("group", name)]).values()
+    assert future.result()["consumer.session.timeout.ms"].value == "50000"
+    protocol = {"group_protocol": "consumer", "heartbeat_interval_ms": None, "group_remote_assignor": "range"}
+    with cluster.consumer(name, **protocol) as member:
+        member.subscribe([name])
+        assert read(member, 1) == [b"0"]
+        (future,) = configure(cluster, name, consumer_session_timeout_ms=55_000).values()
+        future.result()
 
 
 def test_a_consumer_group_does_not_become_a_share_group(cluster, name):

@@ -249,6 +249,24 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is more than 100,000 records behind."
           runbook_url: docs/guides/stuck-applications.md
+      - alert: TidemillGroupNearRetention
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_expiring_records) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Retention soon deletes records that group {{ $labels.group }} has not read."
+          runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
+      # A group's series begins with its first loss, which `increase` does not see.
+      - alert: TidemillGroupLostRecords
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster, group) (increase(tidemill_broker_group_lost_records_total[1h]) > 0
+          or (tidemill_broker_group_lost_records_total unless tidemill_broker_group_lost_records_total offset 1h))
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records were deleted before group {{ $labels.group }} read them."
+          runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
       - alert: TidemillApplicationIsStuck
         expr: >-
           max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_stalled_seconds) > 600

@@ -116,7 +116,7 @@ impl Role for Broker {
         ("retention-ms", "Default retention time of a topic (retention.ms)"),
         (
             "offsets-retention-ms",
-            "How long a group without members keeps its offsets, unless it is declared or sets its own retention",
+            "How long an undeclared Kafka group without members keeps its offsets. Other groups lose theirs after this time only if memory is full",
         ),
         (
             "group-zone-settle-ms",

@@ -151,6 +151,10 @@ reasons! {
     DiskFilling: Warning, 0, "docs/ops/full-disks.md",
         "A member uses 80% of its disk, or a bookie can fill only 15% more of it before it refuses records.";
     NearLimit: Warning, 0, "docs/ops/health.md#limits", "80% of a limit is in use.";
+    GroupNearRetention: Warning, 0, "docs/guides/stuck-applications.md#retention-overtakes-a-group",
+        "Records that a consumer group has not read have used 80% of their retention time or size.";
+    GroupLostRecords: Warning, 0, "docs/guides/stuck-applications.md#retention-overtakes-a-group",
+        "Records were deleted before a consumer group read them, and the group has not continued since.";
     NodeHoldsAckQuorum: Warning, 0, "docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum",
         "One node holds an ack quorum of bookies, so losing it can lose records.";
     ZoneHoldsAckQuorum: Warning, 0, "docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum",

@@ -122,12 +122,12 @@ fn a_group_is_claimed_configured_and_reset_once() -> Result<()> {
     ensure!(diff.stdout == differences, "{diff:?}");
     apply(&cluster, &moved)?.ok()?;
     ensure!(retention("billing")? == -1);
-    let alter_plain = ["group", "alter", "plain", "--offsets-retention=unlimited"];
+    let alter_plain = ["group", "alter", "plain", "--offsets-retention=1d"];
     refused(&at(&cluster, &alter_plain, b"")?, 3, &["UNKNOWN_GROUP"])?;
     at(&cluster, &["group", "reset", "plain", "--topic=orders", "--to=latest", "--execute"], b"")?.ok()?;
-    ensure!(retention("plain")?.is_null());
-    at(&cluster, &alter_plain, b"")?.ok()?;
     ensure!(retention("plain")? == -1);
+    at(&cluster, &alter_plain, b"")?.ok()?;
+    ensure!(retention("plain")? == 86_400_000);
 
     // An invalid spec creates nothing.
     let queue = group("jobs", "  mode: Queue\n  delivery: {ttl: 367d}\n");

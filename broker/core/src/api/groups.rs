@@ -134,6 +134,10 @@ pub struct PartitionProgress {
     pub paused: bool,
     /// Its failing record, and where its redriven records end.
     pub note: tidemill_group::PartitionNote,
+    /// Unread records that retention deletes next.
+    pub expiring_records: u64,
+    /// Records that were deleted before the group read them, as far as this coordinator has seen.
+    pub lost_records: u64,
 }
 
 /// Where a reset moves offsets.

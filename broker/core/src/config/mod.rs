@@ -139,7 +139,7 @@ pub struct BrokerConfig {
     pub erasure_time_ms: u64,
     /// Default `retention.ms` of topics: how long records are kept, in milliseconds.
     pub retention_ms: u64,
-    /// How long a group without members keeps its offsets, in milliseconds, unless it is declared or configures its own retention.
+    /// How long an undeclared group is idle before its offsets expire if it is Kafka's, or can be evicted, in milliseconds.
     pub offsets_retention_ms: u64,
     /// How long a group must not change before it swaps partitions between zones, in milliseconds. Six times that for owners.
     pub group_zone_settle_ms: u64,

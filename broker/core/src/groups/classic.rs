@@ -4,7 +4,8 @@
 
 use futures::future::BoxFuture;
 use tidemill_group::{
-    Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId, Poll,
+    Api, Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId,
+    Poll,
     classic::{ClassicGroup, ClassicJoin, Identity, Joined, Phase, SyncRequest, Synced},
 };
 use tidemill_partition_log::OffsetSpec;
@@ -211,7 +212,7 @@ impl Groups {
             let request = Commit { group: group.clone(), member: None, number: 0, offsets };
             let commit = move |c: &mut Coordinator, request: Commit, now| match generation {
                 Some(generation) => c.classic_commit(who, generation, request.offsets, now),
-                None => c.commit(request, now),
+                None => c.commit_with(request, Api::Kafka, now),
             };
             let result = coordinator.grow(ctx, ctx.deadline, request, commit).await;
             if is_logged && matches!(result, Ok(Ok(_))) {

@@ -5,8 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::BoxFuture;
 use tidemill_group::{GroupError, GroupState, Summary};
 use tidemill_types::{GroupName, PartitionId, StartAt};
+use tokio::time::Instant;
 
-use super::{Groups, find::group_error, lag::partition_lag, machine::GroupMachine, readers::Readers};
+use super::{
+    Groups,
+    find::group_error,
+    lag::partition_lag,
+    machine::GroupMachine,
+    overtaking::{Position, Seen},
+    readers::Readers,
+    retention::expiring,
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::{GroupDescription, PartitionProgress},
@@ -80,9 +89,18 @@ impl Groups {
         let (ids, topics): (Vec<PartitionId>, Vec<String>) =
             tracked.into_iter().filter_map(|p| Some((p, self.metadata.live_topic_name(p.topic)?))).unzip();
         let ranges = self.reads.partition_ranges(ctx, &ids).await;
+        let mut seen = BTreeMap::<PartitionId, Seen>::new();
+        for (id, range) in ids.iter().zip(&ranges).filter(|(id, _)| self.deletes_records(**id)) {
+            if let (Some(position), Ok(range)) = (Position::of(readers.state, *id, start_at), range) {
+                seen.insert(*id, self.losses.lock().observe(group, *id, position, *range, Instant::now()));
+            }
+        }
+        let unread = seen.iter().filter(|(_, seen)| seen.unread_from.is_some()).map(|(id, _)| *id);
+        let horizons = self.recent_horizons(unread.collect()).await;
         let one = |((id, topic), range): ((PartitionId, String), Result<_, RequestError>)| {
             let (sample, log, report) = (readers.sample(id), range.ok(), readers.reports.get(&id));
             let lag = log.map(|range| partition_lag(sample.committed, start_at, range));
+            let seen = seen.get(&id).copied().unwrap_or_default();
             PartitionProgress {
                 id,
                 topic,
@@ -94,6 +112,8 @@ impl Groups {
                 failures: report.and_then(|report| report.failures.clone()),
                 paused: report.is_some_and(|report| report.paused),
                 note: readers.state.note(id),
+                expiring_records: expiring(seen, horizons.get(&id).copied()),
+                lost_records: seen.lost,
             }
         };
         ids.into_iter().zip(topics).zip(ranges).map(one).collect()

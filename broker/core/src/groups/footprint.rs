@@ -47,7 +47,12 @@ pub(super) fn group_bytes(group: &GroupState) -> usize {
     let offsets: usize = group.offsets.values().chain(staged).map(offset_bytes).sum();
     let members = group.members.values().map(|m| MEMBER_BYTES + subscription_bytes(m) + assignment_bytes(m));
     let notes = group.notes.len() * OFFSET_BYTES;
-    GROUP_BYTES + group.topics.len() * ITEM_BYTES + offsets + notes + members.sum::<usize>()
+    GROUP_BYTES
+        + group.topics.len() * ITEM_BYTES
+        + offsets
+        + notes
+        + group.history.size()
+        + members.sum::<usize>()
 }
 
 /// A request that can make a group larger.

@@ -80,6 +80,7 @@ async fn update(groups: &Groups) {
         ))
     });
     groups.node.metrics().lag.replace(series.collect(), omitted);
+    Box::pin(groups.check_retention(ranges)).await;
 }
 
 fn update_stalls(
@@ -158,7 +159,7 @@ pub(super) fn partition_lag(
 /// The number of records after a committed offset, in a log from `start` to `end`. Trimmed records do not count, and neither do
 /// the offsets that a forced close skips. That gap always has the same size, larger than any partition, so it is recognised
 /// without reading the chain. If the group had read some of the lost records, its lag is understated by that many.
-fn lag(committed: i64, start: i64, end: i64) -> i64 {
+pub(super) fn lag(committed: i64, start: i64, end: i64) -> i64 {
     let offsets = (end - committed.max(start)).max(0);
     let given_up = offsets.saturating_add(OFFSETS_GIVEN_UP / 2) / OFFSETS_GIVEN_UP;
     (offsets - given_up * OFFSETS_GIVEN_UP).max(0)

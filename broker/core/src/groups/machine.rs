@@ -25,6 +25,8 @@ use crate::{
 
 /// How often committed offsets are checked for expiry. They are kept for days.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+/// How often idle groups are evicted while memory is short.
+const EVICTION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The index of a group's partition in an offsets topic with `partitions` partitions.
 pub(super) fn partition_index(group: &GroupName, partitions: NonZeroU32) -> u32 {
@@ -56,6 +58,7 @@ pub(crate) struct GroupMachine {
     /// The revision of the view that was applied last.
     applied: Option<Revision>,
     next_expiry: Duration,
+    next_eviction: Duration,
     /// The gauges and the sizes of changed groups are updated at each whole second, when an idle coordinator has its tick.
     next_gauges: Duration,
     /// [`Coordinator::member_changes`] when the groups were last visited, and what that found. No member expires before the deadline.
@@ -73,7 +76,7 @@ impl GroupMachine {
             zone_settle: env.zone_settle,
             ..Settings::default()
         });
-        let accounts = Accounts::new(env.memory.clone());
+        let accounts = Accounts::new(env.memory.clone(), partition.index);
         Self {
             groups,
             accounts,
@@ -82,11 +85,17 @@ impl GroupMachine {
             env,
             applied: None,
             next_expiry: Duration::ZERO,
+            next_eviction: Duration::ZERO,
             next_gauges: Duration::ZERO,
             visited: 0,
             members: 0,
             deadline: None,
         }
+    }
+
+    /// Offsets expire only once both the quorum's clock and this broker's say so.
+    fn passed_ms(&self, now: Now) -> Option<i64> {
+        Some(self.env.logs.meta.quorum_time_ms()?.min(now.wall_ms))
     }
 
     fn apply_level(&mut self) {
@@ -223,9 +232,14 @@ impl StateMachine for GroupMachine {
         }
         if now.mono >= self.next_expiry {
             self.next_expiry = now.mono + EXPIRY_INTERVAL;
-            // Offsets expire only once both the quorum's clock and this broker's say so.
-            if let Some(quorum_ms) = self.env.logs.meta.quorum_time_ms() {
-                effects.merge(self.groups.expire_offsets(quorum_ms.min(now.wall_ms)));
+            if let Some(passed_ms) = self.passed_ms(now) {
+                effects.merge(self.groups.expire_offsets(passed_ms));
+            }
+        }
+        if now.mono >= self.next_eviction {
+            self.next_eviction = now.mono + EVICTION_INTERVAL;
+            if let Some(passed_ms) = self.passed_ms(now) {
+                effects.merge(self.accounts.evict(&mut self.groups, passed_ms));
             }
         }
         effects

@@ -12,7 +12,10 @@ use parking_lot::Mutex;
 use tidemill_group::{Coordinator, Effects, GroupError, GroupState, Outcome, log::Key};
 use tidemill_types::GroupName;
 
-use super::footprint::{Growth, group_bytes};
+use super::{
+    eviction::{self, IdleGroup, Shortage, excess},
+    footprint::{Growth, group_bytes},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     memory::{Pool, Share},
@@ -48,12 +51,14 @@ struct Usage {
 pub(super) struct GroupMemory {
     pool: Pool,
     usage: Mutex<Usage>,
+    /// The idle groups of each coordinator, by the index of its partition. They are listed only while memory is short.
+    idle: Mutex<BTreeMap<u32, Vec<IdleGroup>>>,
 }
 
 impl GroupMemory {
     pub(super) fn new(pool: Pool) -> Arc<Self> {
         let usage = Usage { total: Share::new(pool.clone()), users: BTreeMap::new() };
-        Arc::new(Self { pool, usage: Mutex::new(usage) })
+        Arc::new(Self { pool, usage: Mutex::new(usage), idle: Mutex::default() })
     }
 
     /// Refuses a new group if the pool is full. Groups that exist keep working.
@@ -65,13 +70,34 @@ impl GroupMemory {
         Err(GroupError::TooMany { what, max: usize::try_from(self.pool.used()).unwrap_or(usize::MAX) })
     }
 
-    fn check(&self, user: &str, growth: usize) -> Result<(), GroupError> {
-        let mut usage = self.usage.lock();
-        let own = usage.users.get(user).map_or(0, |holder| holder.bytes);
+    /// What a user that holds `own` bytes may hold.
+    fn user_limit(&self, usage: &Usage, own: usize) -> usize {
         let half_of_others = (usage.total.bytes() - own as u64) / 2;
         let max =
             self.pool.spec().per_holder.saturating_sub(half_of_others).min(own as u64 + self.pool.room());
-        let max = usize::try_from(max).unwrap_or(usize::MAX).max(MIN_USER_BYTES);
+        usize::try_from(max).unwrap_or(usize::MAX).max(MIN_USER_BYTES)
+    }
+
+    fn shortage(&self) -> Shortage {
+        let usage = self.usage.lock();
+        let [used, room] =
+            [self.pool.used(), self.pool.room()].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+        let mut shortage = Shortage { total: excess(used, used.saturating_add(room)), ..Shortage::default() };
+        for (user, holder) in
+            usage.users.iter().filter(|(_, holder)| excess(holder.bytes, MIN_USER_BYTES) > 0)
+        {
+            let bytes = excess(holder.bytes, self.user_limit(&usage, holder.bytes));
+            if bytes > 0 {
+                shortage.users.insert(user.clone(), bytes);
+            }
+        }
+        shortage
+    }
+
+    fn check(&self, user: &str, growth: usize) -> Result<(), GroupError> {
+        let mut usage = self.usage.lock();
+        let own = usage.users.get(user).map_or(0, |holder| holder.bytes);
+        let max = self.user_limit(&usage, own);
         if own + growth <= max {
             return Ok(());
         }
@@ -122,14 +148,16 @@ impl Account {
 /// What the groups of one coordinator hold of the [`GroupMemory`]. It is returned on drop.
 pub(super) struct Accounts {
     memory: Arc<GroupMemory>,
+    /// The index of the coordinator's partition.
+    index: u32,
     groups: BTreeMap<GroupName, Account>,
     /// The groups that have changed since [`Self::refresh`].
     stale: BTreeSet<GroupName>,
 }
 
 impl Accounts {
-    pub(super) fn new(memory: Arc<GroupMemory>) -> Self {
-        Self { memory, groups: BTreeMap::new(), stale: BTreeSet::new() }
+    pub(super) fn new(memory: Arc<GroupMemory>, index: u32) -> Self {
+        Self { memory, index, groups: BTreeMap::new(), stale: BTreeSet::new() }
     }
 
     /// Runs `operation` and charges `payer` for it, unless the request needs more memory than `payer` has left.
@@ -169,6 +197,36 @@ impl Accounts {
         outcome
     }
 
+    /// Deletes this coordinator's part of the broker's oldest idle groups, if memory is short. Call it regularly: the first call
+    /// of a shortage only lists the groups, so that the next one can compare them with those of the other coordinators.
+    pub(super) fn evict(&mut self, coordinator: &mut Coordinator, wall_ms: i64) -> Effects {
+        let memory = self.memory.clone();
+        // The lock keeps the shortage and the lists consistent while groups are deleted.
+        let mut lists = memory.idle.lock();
+        let (shortage, mut effects) = (memory.shortage(), Effects::default());
+        if shortage == Shortage::default() {
+            lists.remove(&self.index);
+            return effects;
+        }
+        let idle = coordinator.idle_groups(wall_ms).filter_map(|(used_ms, name)| {
+            let Account { bytes, charges } = self.groups.get(name)?;
+            Some(IdleGroup { used_ms, name: name.clone(), bytes: *bytes, charges: charges.clone() })
+        });
+        if lists.insert(self.index, idle.collect()).is_none() {
+            return effects;
+        }
+        let chosen = eviction::choose(lists.values().flatten().collect(), shortage);
+        let chosen: BTreeSet<GroupName> = chosen.into_iter().map(|group| group.name.clone()).collect();
+        let own = lists.entry(self.index).or_default();
+        for IdleGroup { name, used_ms, .. } in own.extract_if(.., |group| chosen.contains(&group.name)) {
+            let idle_s = wall_ms.saturating_sub(used_ms) / 1_000;
+            tracing::warn!(group = %name, idle_s, "deleted an idle group because the memory for groups is full");
+            effects.merge(coordinator.delete(&name).effects);
+            self.measure(coordinator, &name, None);
+        }
+        effects
+    }
+
     /// Notes that a group has changed.
     pub(super) fn touch(&mut self, name: &GroupName) {
         if !self.stale.contains(name) {
@@ -194,6 +252,7 @@ impl Accounts {
 
 impl Drop for Accounts {
     fn drop(&mut self) {
+        self.memory.idle.lock().remove(&self.index);
         let mut usage = self.memory.usage.lock();
         for account in self.groups.values_mut() {
             account.resize(0, None, &mut usage);
@@ -212,6 +271,7 @@ mod tests {
     struct Fixture {
         accounts: Accounts,
         coordinator: Coordinator,
+        now: Now,
     }
 
     fn name(group: &str) -> GroupName {
@@ -226,7 +286,11 @@ mod tests {
 
     impl Fixture {
         fn new() -> Self {
-            Self { accounts: Accounts::new(memory()), coordinator: Coordinator::default() }
+            Self {
+                accounts: Accounts::new(memory(), 0),
+                coordinator: Coordinator::default(),
+                now: Now::default(),
+            }
         }
 
         /// Commits 100 offsets, each with `metadata` bytes.
@@ -237,7 +301,7 @@ mod tests {
             let payer = Payer(user.map(Arc::from));
             self.accounts.touch(&name(group));
             let outcome =
-                self.accounts.run(&mut self.coordinator, &payer, commit, |c, r| c.commit(r, Now::default()));
+                self.accounts.run(&mut self.coordinator, &payer, commit, |c, r| c.commit(r, self.now));
             outcome.answer.map(drop)
         }
 
@@ -286,11 +350,54 @@ mod tests {
         assert_eq!((usage.total.bytes(), usage.users.len()), (0, 0));
     }
 
+    const WEEK_MS: i64 = 7 * 86_400_000;
+
+    fn evict(coordinators: &mut [Fixture], wall_ms: i64) {
+        for f in coordinators {
+            f.accounts.refresh(&f.coordinator);
+            f.accounts.evict(&mut f.coordinator, wall_ms);
+        }
+    }
+
+    #[test]
+    fn a_full_pool_evicts_the_oldest_idle_groups_of_all_coordinators() {
+        let (mut first, mut second) = (Fixture::new(), Fixture::new());
+        second.accounts = Accounts::new(first.accounts.memory.clone(), 1);
+        for n in 0..79 {
+            let f = if n < 2 { &mut second } else { &mut first };
+            f.now.wall_ms = n;
+            f.commit(None, &n.to_string(), 4_096).unwrap();
+        }
+        let mut all = [first, second];
+        (0..3).for_each(|_| evict(&mut all, WEEK_MS - 1));
+        assert!(all[0].commit(None, "new", 0).is_err(), "no group is idle yet");
+        (0..3).for_each(|_| evict(&mut all, WEEK_MS + 1));
+        (0..3).for_each(|_| evict(&mut all, 2 * WEEK_MS));
+        let is_gone = |n: &i64| all.iter().all(|f| f.coordinator.group(&name(&n.to_string())).is_none());
+        assert_eq!((0..79).filter(is_gone).collect::<Vec<_>>(), [0, 1, 2, 3]);
+        assert_eq!(all[0].commit(None, "new", 0), Ok(()));
+    }
+
+    #[test]
+    fn a_user_at_its_limit_loses_only_its_own_idle_groups() {
+        let mut all = [Fixture::new()];
+        all[0].commit(Some("monthly"), "monthly", 0).unwrap();
+        all[0].now.wall_ms = 1;
+        all[0].fill("a");
+        (0..3).for_each(|_| evict(&mut all, 2 * WEEK_MS));
+        let [f] = &mut all;
+        assert_eq!(
+            ["monthly", "a-0", "a-9"].map(|g| f.coordinator.group(&name(g)).is_some()),
+            [true, false, true]
+        );
+        assert_eq!(f.commit(Some("a"), "new", 4_096), Ok(()));
+    }
+
     #[test]
     fn loaded_groups_count_against_the_memory() {
         let mut f = Fixture::new();
         f.fill("a");
-        f.accounts = Accounts::new(memory());
+        f.accounts = Accounts::new(memory(), 0);
         for (group, _) in f.coordinator.states() {
             f.accounts.touch(group);
         }

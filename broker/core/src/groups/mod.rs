@@ -9,6 +9,7 @@ mod copies;
 pub(crate) mod dead_letters;
 mod declare;
 mod describe;
+mod eviction;
 pub(crate) mod figures;
 mod find;
 mod footprint;
@@ -19,21 +20,28 @@ mod list;
 mod machine;
 pub(crate) mod members;
 mod memory;
+mod overtaking;
 mod owner_zones;
 mod positions;
 mod readers;
 mod records;
 mod reset;
+pub(crate) mod retention;
 mod routed;
+mod session_timeout;
 mod staging;
 mod stalls;
+pub(crate) mod start;
 mod subscribe;
 #[cfg(test)]
 pub(crate) mod test_support;
 mod usage;
 mod view;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use tidemill_types::GroupName;
@@ -61,6 +69,9 @@ pub struct Groups {
     stalls: Mutex<stalls::Stalls>,
     /// The groups that were stuck at the last update of the metric.
     stuck: Mutex<Vec<StuckApplication>>,
+    losses: Mutex<overtaking::Losses>,
+    horizons: Mutex<retention::Horizons>,
+    overtaken: Mutex<BTreeMap<GroupName, retention::Overtaken>>,
 }
 
 impl Groups {
@@ -76,6 +87,9 @@ impl Groups {
             partition_lags: Mutex::default(),
             stalls: Mutex::default(),
             stuck: Mutex::default(),
+            losses: Mutex::default(),
+            horizons: Mutex::default(),
+            overtaken: Mutex::default(),
             node,
             metadata,
             ownership,

@@ -168,6 +168,9 @@ impl Diagnostics {
             Subject::Queue(Some(queue)) if !may_describe(ctx, Resource::Group(queue.as_str())) => {
                 Finding { subject: Subject::Queue(None), ..finding.clone() }.message(broker, name)
             }
+            Subject::Group(Some(group)) if !may_describe(ctx, Resource::Group(group.as_str())) => {
+                Finding { subject: Subject::Group(None), ..finding.clone() }.message(broker, name)
+            }
             _ => finding.message(broker, name),
         }
     }

@@ -28,6 +28,8 @@ pub(super) enum Subject {
     Partition(PartitionId),
     /// `None` for a queue that the caller may not describe.
     Queue(Option<GroupName>),
+    /// `None` for a consumer group that the caller may not describe.
+    Group(Option<GroupName>),
     Mirror(String),
     Bookie(String),
     /// By its address.
@@ -85,6 +87,8 @@ impl Finding {
             Subject::Broker(ref name) => format!("broker {name}"),
             Subject::Queue(Some(ref name)) => format!("queue {}", without_secret(name.as_str())),
             Subject::Queue(None) => "a queue".to_owned(),
+            Subject::Group(Some(ref name)) => format!("group {name}"),
+            Subject::Group(None) => "a group".to_owned(),
             Subject::Mirror(ref name) => format!("mirror {name}"),
             Subject::Bookie(ref name) => format!("bookie {name}"),
             Subject::QuorumMember(ref address) => format!("quorum member {address}"),

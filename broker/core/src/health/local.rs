@@ -54,6 +54,7 @@ impl Diagnostics {
             warnings.push(Finding::new(Reason::SlowBookie, subject, "is slow").with_detail(detail));
         }
         warnings.extend(self.erasure_warning());
+        warnings.extend(self.group_warnings());
         if self.access.is_open_by_default() {
             let text = "gives everybody who can connect full access, although nobody has asked for that";
             warnings.push(Finding::new(Reason::OpenByDefault, Subject::ThisBroker, text));

@@ -5,6 +5,7 @@ mod check;
 mod erasure;
 mod evaluate;
 mod finding;
+mod groups;
 mod holds;
 mod known_bucket;
 mod largest;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::OffsetSpec;
 use tidemill_runtime::retry::Backoff;
 use tidemill_types::{Offset, PartitionId, StartAt, TopicId};
 
@@ -11,6 +10,7 @@ use super::Messages;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
+    groups::start::offset_spec,
     names::user_topic_name,
     routing::with_retry_deadline,
 };
@@ -60,13 +60,5 @@ impl Messages {
                 }
             }
         })
-    }
-}
-
-pub(super) fn offset_spec(at: StartAt) -> OffsetSpec {
-    match at {
-        StartAt::Earliest => OffsetSpec::Earliest,
-        StartAt::Latest => OffsetSpec::Latest,
-        StartAt::Timestamp(ms) => OffsetSpec::Timestamp(ms),
     }
 }

@@ -8,7 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use prometheus_client::{
     encoding::EncodeLabelSet,
-    metrics::{family::Family, gauge::Gauge},
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
 };
 
 use super::declare::declare_metrics;
@@ -37,8 +37,13 @@ declare_metrics! {
             "Longest time for which a member has made no progress in a partition that has lag and is not paused";
         failures: Family<GroupLabel, Gauge<i64, AtomicI64>> => "group_worst_record_failures",
             "Failures of the record that has failed most often, by errors or crashes, in a partition that is not paused";
+        expiring: Family<GroupLabel, Gauge<i64, AtomicI64>> => "group_expiring_records",
+            "Records that a group has not read, and that have used 80% of their retention time or size";
+        lost: Family<GroupLabel, Counter> => "group_lost_records",
+            "Records that were deleted before a group read them";
         exported: Arc<Mutex<BTreeSet<LagLabels>>>;
         stalled_groups: Arc<Mutex<BTreeSet<String>>>;
+        overtaken_groups: Arc<Mutex<BTreeSet<String>>>;
     }
 }
 
@@ -54,6 +59,30 @@ impl LagMetrics {
         }
         *exported = now.into_keys().collect();
         self.omitted.set(i64::try_from(omitted).unwrap_or(i64::MAX));
+    }
+
+    /// Replaces the expiring records and the total of lost records of all groups that have any.
+    pub(crate) fn replace_losses(&self, expiring: BTreeMap<String, u64>, lost: BTreeMap<String, u64>) {
+        let mut exported = self.overtaken_groups.lock();
+        for group in exported.iter() {
+            let label = GroupLabel { group: group.clone() };
+            if !expiring.contains_key(group) {
+                self.expiring.remove(&label);
+            }
+            if !lost.contains_key(group) {
+                self.lost.remove(&label);
+            }
+        }
+        *exported = expiring.keys().chain(lost.keys()).cloned().collect();
+        for (group, records) in expiring {
+            self.expiring
+                .get_or_create(&GroupLabel { group })
+                .set(i64::try_from(records).unwrap_or(i64::MAX));
+        }
+        for (group, total) in lost {
+            let counter = self.lost.get_or_create(&GroupLabel { group });
+            counter.inc_by(total.saturating_sub(counter.get()));
+        }
     }
 
     /// Replaces the stalls of all groups, in seconds, each with the failures of its worst record.

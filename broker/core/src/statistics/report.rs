@@ -20,7 +20,7 @@ use crate::{
     availability::STATUS_TAG,
     deadline::Deadline,
     error::RequestError,
-    groups::figures::GroupFigures,
+    groups::{figures::GroupFigures, retention::HORIZONS_TAG},
     health::LIMITS_TAG,
     peers::Service,
     routing::{AnyBroker, declare_requests},
@@ -144,6 +144,7 @@ impl Statistics {
             match Service::Statistics.after_version(request)? {
                 [STATUS_TAG, rest @ ..] => self.availability.serve_status(ctx, rest)?.await,
                 [LIMITS_TAG, rest @ ..] => self.diagnostics.serve_limits(ctx, rest)?.await,
+                [HORIZONS_TAG, rest @ ..] => self.groups.serve_horizons(ctx, rest)?.await,
                 other => {
                     self.availability.check()?;
                     dispatch(self, ctx, other)?.await

@@ -58,6 +58,7 @@ pub(crate) fn description(
     ctx: &RequestContext,
     mut d: GroupDescription,
 ) -> v1::DescribeGroupResponse {
+    let is_kafka_group = d.state.is_kafka_group();
     let members = d.state.members.into_iter().map(|(id, m)| v1::GroupMember {
         id: id.to_string(),
         instance: m.instance.unwrap_or_default(),
@@ -76,6 +77,7 @@ pub(crate) fn description(
     });
     v1::DescribeGroupResponse {
         summary: Some(summary(d.listing)),
+        is_kafka_group,
         members: members.collect(),
         offsets: d.partitions.into_iter().map(progress).collect(),
         declaration: declaration(d.state.declared),
@@ -137,6 +139,8 @@ fn progress(p: PartitionProgress) -> v1::GroupOffset {
         paused: p.paused,
         failing: p.note.failing.map(handler::failing_to_proto),
         redriven_until: p.note.redriven_until,
+        expiring_records: p.expiring_records,
+        lost_records: p.lost_records,
     }
 }
 

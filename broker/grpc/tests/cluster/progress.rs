@@ -81,6 +81,39 @@ async fn a_group_shows_its_members_report_and_a_stall_that_only_progress_ends() 
     c.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_shows_the_records_that_retention_takes_next_and_those_that_it_took() {
+    let c = Cluster::start(3).await;
+    let b = c.broker("a").await;
+    b.create("t", 1, &[("roll.bytes", "1048576"), ("retention.bytes", "4194304")]).await;
+    let commit = |offset| v1::CommitOffsetsRequest {
+        group: "g".into(),
+        offsets: vec![v1::OffsetToCommit { topic: "t".into(), offset, ..Default::default() }],
+        ..Default::default()
+    };
+    let mut groups = GroupsClient::new(b.channel());
+    eventually("a commit", async || groups.commit_offsets(commit(0)).await.ok()).await;
+    let write = async |count| {
+        for _ in 0..count {
+            b.produce("t", 0, &values(&"v".repeat(100_000), 1)).await.unwrap();
+        }
+    };
+    let row = async || describe_group(&b).await.offsets.remove(0);
+    write(30).await;
+    assert_eq!(row().await.expiring_records, 0);
+    write(18).await;
+    let warned = eventually("a warning", async || Some(row().await).filter(|o| o.expiring_records > 0)).await;
+    assert_eq!((warned.log_start, warned.lost_records), (0, 0));
+    write(12).await;
+    let overtaken = eventually("a loss", async || Some(row().await).filter(|o| o.log_start > 0)).await;
+    assert_eq!(overtaken.lost_records, overtaken.log_start.unsigned_abs());
+    groups.commit_offsets(commit(60)).await.unwrap();
+    let continued = row().await;
+    assert_eq!((continued.expiring_records, continued.lost_records), (0, overtaken.lost_records));
+    b.stop().await;
+    c.stop().await;
+}
+
 /// Creates a queue with one message for each key.
 async fn fill(b: &Broker, queue: &str, fifo: bool, keys: &[&'static str]) {
     let mut queues = QueuesClient::new(b.channel());

@@ -141,8 +141,13 @@ pub(crate) async fn heartbeat(
     Ok(response)
 }
 
+fn has_only_session_timeout(config: &GroupConfig) -> bool {
+    config.session_ms.is_some()
+        && *config == GroupConfig { session_ms: config.session_ms, ..GroupConfig::default() }
+}
+
 /// The assignor belongs to the group's configuration. Kafka's `uniform` is the default one, and `range` configures a group
-/// that has no configuration yet.
+/// that has no configuration yet, or only a session timeout.
 async fn choose_assignor(call: &Call, group: &GroupName, wanted: Option<&str>) -> Result<(), Refusal> {
     let unsupported = |why: &str| Err(Refusal(Code::UNSUPPORTED_ASSIGNOR, why.to_owned()));
     match wanted {
@@ -150,14 +155,18 @@ async fn choose_assignor(call: &Call, group: &GroupName, wanted: Option<&str>) -
         Some("range") => {
             match call.broker.groups().group_config(&call.ctx, group).await.map_err(|e| unreachable(&e))? {
                 Some(record) if record.config.assignor == Assignor::Range => Ok(()),
-                Some(_) => unsupported("the group is configured with another assignor than range"),
-                None => {
-                    let config = GroupConfig { assignor: Assignor::Range, ..GroupConfig::default() };
+                Some(record) if !has_only_session_timeout(&record.config) => {
+                    unsupported("the group is configured with another assignor than range")
+                }
+                record => {
+                    let (version, old) =
+                        record.map_or((Version(0), GroupConfig::default()), |r| (r.version, r.config));
+                    let config = GroupConfig { assignor: Assignor::Range, ..old };
                     match call
                         .broker
                         .queues()
                         .configs()
-                        .configure_group(&call.ctx, group.clone(), Some(Version(0)), Some(config))
+                        .configure_group(&call.ctx, group.clone(), Some(version), Some(config))
                         .await
                     {
                         // Another member was faster.

@@ -181,8 +181,7 @@ async fn read(
     };
     let mut found = Vec::new();
     for chunk in chunks {
-        let result =
-            call.broker.groups().fetch_offsets(&call.ctx, &group, None, chunk.to_vec(), stable).await;
+        let result = call.broker.groups().fetch_offsets_or_starts(&call.ctx, &group, chunk, stable).await;
         let offsets = result.map_err(|e| match e.code() {
             // Clients expect that code only for a partition, and retry this one for a group.
             ErrorCode::UnstableOffsets => Code::COORDINATOR_LOAD_IN_PROGRESS,

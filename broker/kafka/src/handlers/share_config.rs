@@ -1,4 +1,4 @@
-//! The configuration of share groups, which is that of their queues under Kafka's names.
+//! The configuration of groups. That of a share group is the one of its queue under Kafka's names.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -7,8 +7,9 @@ use tidemill_broker_core::{
     quoted,
 };
 use tidemill_kafka_wire::Code;
+use tidemill_runtime::defaults::GROUP_SESSION;
 use tidemill_types::{
-    ErrorCode, StartAt, TopicName,
+    ErrorCode, GroupName, StartAt, TopicName,
     user::{Permission, ResourceKind},
 };
 
@@ -20,7 +21,11 @@ const LEASE: &str = "share.record.lock.duration.ms";
 const DELIVERIES: &str = "share.delivery.count.limit";
 const IN_FLIGHT: &str = "share.partition.max.record.locks";
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-const WRITABLE: [&str; 5] = [OFFSET_RESET, LEASE, DELIVERIES, IN_FLIGHT, DEAD_LETTER_TOPIC];
+/// It is ignored, because a dead letter always has the whole record.
+const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
+const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
+const WRITABLE: [&str; 7] =
+    [OFFSET_RESET, LEASE, DELIVERIES, IN_FLIGHT, DEAD_LETTER_TOPIC, COPY_RECORD, SESSION_TIMEOUT];
 
 /// The keys that have only one value.
 fn fixed() -> [(&'static str, String); 4] {
@@ -35,11 +40,13 @@ fn fixed() -> [(&'static str, String); 4] {
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     call.check_group(Permission::Describe, id)?;
     call.check_group(Permission::Inspect, id)?;
-    let name = names::group_or_refusal(id)?;
-    Ok(entries(&call.broker.queues().share_groups().share_config(&call.ctx, &name).await?))
+    entries(call, &names::group_or_refusal(id)?).await
 }
 
-fn entries(config: &ShareConfig) -> BTreeMap<String, Entry> {
+async fn entries(call: &Call, name: &GroupName) -> Result<BTreeMap<String, Entry>, Refusal> {
+    let config = call.broker.queues().share_groups().share_config(&call.ctx, name).await?;
+    let stored = call.broker.groups().group_config(&call.ctx, name).await?;
+    let session_ms = stored.and_then(|group| group.config.session_ms).map(u128::from);
     let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());
     let start = match config.start_at {
         StartAt::Earliest => "earliest".to_owned(),
@@ -57,15 +64,18 @@ fn entries(config: &ShareConfig) -> BTreeMap<String, Entry> {
             options.dead_letter_topic.as_ref().map(ToString::to_string).unwrap_or_default(),
             options.dead_letter_topic.is_some(),
         ),
+        (COPY_RECORD, "true".to_owned(), false),
+        (SESSION_TIMEOUT, session_ms.unwrap_or(GROUP_SESSION.as_millis()).to_string(), session_ms.is_some()),
     ];
     let own = own.map(|(key, value, is_set)| (key, Entry { value, is_set, read_only: false }));
     let all = own.into_iter().chain(fixed().map(|(key, value)| (key, Entry::fixed(value))));
-    all.map(|(key, entry)| (key.to_owned(), entry)).collect()
+    Ok(all.map(|(key, entry)| (key.to_owned(), entry)).collect())
 }
 
 enum Change {
     Start(StartAt),
     Setting(&'static str, Option<String>),
+    SessionTimeout(Option<u32>),
 }
 
 /// What setting a key means, or resetting it if `value` is `None`.
@@ -97,7 +107,16 @@ fn translate(key: &str, value: Option<&str>) -> Result<Option<Change>, Refusal> 
             TopicName::new(name).map_err(|_| invalid("the name of a topic"))?;
             Change::Setting(queue_keys::DEAD_LETTER_TOPIC, Some(name.to_owned()))
         }
-        (_, None) => return Ok(None),
+        (SESSION_TIMEOUT, _) => {
+            number(SESSION_TIMEOUT, 1_000..=3_600_000)?;
+            Change::SessionTimeout(value.and_then(|text| text.parse().ok()))
+        }
+        (COPY_RECORD, Some(text))
+            if !["true", "false"].iter().any(|known| text.eq_ignore_ascii_case(known)) =>
+        {
+            return Err(invalid("true or false"));
+        }
+        (COPY_RECORD, _) | (_, None) => return Ok(None),
         (_, Some(value)) => {
             return match fixed().iter().find(|(name, _)| *name == key) {
                 Some((_, only)) if only == value => Ok(None),
@@ -133,7 +152,7 @@ pub(super) async fn alter(
     let mut last: BTreeMap<&str, Option<&str>> =
         changes.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
     if call.ctx.permits(Permission::Describe, ResourceKind::Group, name.as_str()) {
-        let current = entries(&call.broker.queues().share_groups().share_config(&call.ctx, &name).await?);
+        let current = entries(call, &name).await?;
         last.retain(|key, value| current.get(*key).is_none_or(|entry| *value != Some(entry.value.as_str())));
     }
     let changes =
@@ -146,14 +165,21 @@ pub(super) async fn alter(
             match change {
                 Change::Start(start) => config.start_at = *start,
                 Change::Setting(key, value) => config.settings.set(key, value.clone()),
+                Change::SessionTimeout(_) => {}
             }
         }
     };
-    call.broker.queues().share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(|e| {
-        match e.code() {
+    call.broker.queues().share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(
+        |e| match e.code() {
             ErrorCode::UnknownGroup => Refusal::invalid(e.to_string()),
             ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
             _ => e.into(),
+        },
+    )?;
+    for change in changes.iter().flatten() {
+        if let Change::SessionTimeout(ms) = change {
+            call.broker.groups().set_session_timeout(&call.ctx, &name, *ms).await?;
         }
-    })
+    }
+    Ok(())
 }

@@ -4,7 +4,7 @@ mod dead_letters;
 mod failing;
 mod offsets;
 mod reset;
-mod retention;
+pub(crate) mod retention;
 mod shift;
 mod show;
 
@@ -38,7 +38,7 @@ pub enum GroupCommand {
         /// Group name.
         name: String,
         /// How long the group keeps its offsets while it has no members: a duration, unlimited, or default. The default is
-        /// unlimited for a group that a manifest declared, and otherwise the broker's offsets-retention-ms.
+        /// unlimited, or the broker's offsets-retention-ms for an undeclared group that only Kafka's clients use.
         #[arg(long, value_name = "DURATION", allow_negative_numbers = true, value_parser = retention::parse)]
         offsets_retention: u64,
     },

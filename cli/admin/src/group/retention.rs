@@ -1,4 +1,6 @@
-//! `group alter`, and the retention of offsets in `group describe`.
+//! `group alter`, and what `group describe` says about the retention of offsets and records.
+
+use std::collections::BTreeMap;
 
 use tidemill_cli_common::{connect::lookup_failed, error::CliError, output};
 use tidemill_client::{ErrorCode, Groups, v1};
@@ -62,17 +64,38 @@ pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), Cl
     Ok(())
 }
 
+/// Whether the brokers' `offsets-retention-ms` applies to a group that sets no retention.
+pub(crate) fn expires_by_default(described: &v1::DescribeGroupResponse) -> bool {
+    let is_declared =
+        described.declaration.as_ref().is_some_and(|d| d.claim.is_some() || !d.topics.is_empty());
+    described.is_kafka_group && !is_declared
+}
+
+/// Warnings about the unread records that are deleted soon or were deleted.
+pub(super) fn losses(offsets: &[v1::GroupOffset]) -> String {
+    let mut lines = Vec::new();
+    let mut warn = |what: &str, count: fn(&v1::GroupOffset) -> u64| {
+        let mut topics = BTreeMap::<&str, u64>::new();
+        for offset in offsets.iter().filter(|offset| count(offset) > 0) {
+            *topics.entry(&offset.topic).or_default() += count(offset);
+        }
+        lines.extend(topics.into_iter().map(|(topic, n)| format!("warning: {what} in topic {topic}: {n}\n")));
+    };
+    warn("unread records that retention deletes soon", |offset| offset.expiring_records);
+    warn("records that were deleted before the group read them", |offset| offset.lost_records);
+    if lines.is_empty() { String::new() } else { format!("\n{}", lines.concat()) }
+}
+
 /// A group's retention as text and in ms, where -1 is unlimited and `None` the broker's default. A queue has none.
 pub(super) fn shown(
     config: Option<&v1::GroupConfig>,
-    declaration: Option<&v1::GroupDeclaration>,
+    described: &v1::DescribeGroupResponse,
 ) -> Option<(String, Option<i64>)> {
     if config.is_some_and(is_queue) {
         return None;
     }
-    let declared = declaration.is_some_and(|d| d.claim.is_some() || !d.topics.is_empty());
     Some(match offsets_retention_limit(config.map_or(DEFAULT, |c| c.offsets_retention_ms)) {
-        Some(DEFAULT) if !declared => ("default".to_owned(), None),
+        Some(DEFAULT) if expires_by_default(described) => ("default".to_owned(), None),
         Some(DEFAULT) | None => ("unlimited".to_owned(), Some(-1)),
         Some(ms) => (format_millis(ms), i64::try_from(ms).ok()),
     })
@@ -85,18 +108,22 @@ mod tests {
     #[test]
     fn what_the_flag_sets_is_shown() {
         let declaration = v1::GroupDeclaration { topics: vec!["orders".into()], ..Default::default() };
-        for (flag, declared, text, ms) in [
-            ("30 days", None, "30d", Some(2_592_000_000)),
-            ("1h", Some(&declaration), "1h", Some(3_600_000)),
-            ("Unlimited", None, "unlimited", Some(-1)),
-            ("-1", None, "unlimited", Some(-1)),
-            ("default", None, "default", None),
-            ("default", Some(&declaration), "unlimited", Some(-1)),
+        let own = v1::DescribeGroupResponse::default();
+        let kafka = v1::DescribeGroupResponse { is_kafka_group: true, ..own.clone() };
+        let declared = v1::DescribeGroupResponse { declaration: Some(declaration), ..kafka.clone() };
+        for (flag, group, text, ms) in [
+            ("30 days", &own, "30d", Some(2_592_000_000)),
+            ("1h", &declared, "1h", Some(3_600_000)),
+            ("Unlimited", &kafka, "unlimited", Some(-1)),
+            ("-1", &kafka, "unlimited", Some(-1)),
+            ("default", &kafka, "default", None),
+            ("default", &own, "unlimited", Some(-1)),
+            ("default", &declared, "unlimited", Some(-1)),
         ] {
             let config = v1::GroupConfig { offsets_retention_ms: parse(flag).unwrap(), ..Default::default() };
-            assert_eq!(shown(Some(&config), declared), Some((text.to_owned(), ms)), "{flag}");
+            assert_eq!(shown(Some(&config), group), Some((text.to_owned(), ms)), "{flag}");
         }
-        assert_eq!(shown(Some(&v1::GroupConfig { mode: "queue".into(), ..Default::default() }), None), None);
+        assert_eq!(shown(Some(&v1::GroupConfig { mode: "queue".into(), ..Default::default() }), &own), None);
     }
 
     #[test]

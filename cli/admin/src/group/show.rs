@@ -104,7 +104,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let mut s = d.summary.clone().unwrap_or_default();
     let config = client.groups().config(name).await?.map(|(config, _)| config);
     let is_queue = config.as_ref().is_some_and(retention::is_queue);
-    let retention = retention::shown(config.as_ref(), d.declaration.as_ref());
+    let retention = retention::shown(config.as_ref(), &d);
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     let mut lag =
         (!d.offsets.is_empty()).then(|| d.offsets.iter().map(|o| o.lag.max(0).unsigned_abs()).sum());
@@ -172,6 +172,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         text.push('\n');
         text += &table::columns(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"], offsets);
     }
+    text += &retention::losses(&d.offsets);
     text += &progress::of_group(&d);
     text += &failing::describe(name, &d);
     let (dead_text, dead_letters) = Box::pin(dead_letters::describe(client, name, &d.dead_letters)).await;
@@ -196,6 +197,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             "member": o.member, "commitTimeMs": o.commit_time_ms, "metadata": o.metadata,
             "stalledMs": o.stalled_ms, "paused": o.paused, "failures": progress::failures_json(o.failures.as_ref()),
             "failingRecord": failing::json_of(o.failing), "redrivenUntil": o.redriven_until,
+            "expiringRecords": o.expiring_records, "lostRecords": o.lost_records,
         })).collect::<Vec<_>>(),
     });
     table::object(form, &s.name, &text, &value)

@@ -40,7 +40,6 @@ const SETTINGS: [&str; 15] = [
     "broker.idle-close-ms=500",
     "broker.time-settle-ms=1s",
     "broker.retention-ms=20s",
-    "broker.offsets-retention-ms=60s",
     "broker.offload-catalog-ms=2s",
     "broker.offload-max-wait-ms=2s",
     "broker.offload-deletion-lag-ms=5s",
@@ -61,7 +60,6 @@ fn round(secure: &SecureCluster, name: &str) -> Result<()> {
         ("produce expiring".to_owned(), records.as_str()),
         ("produce kept".to_owned(), "a\n"),
         (format!("consume {name}-topic --group {name} --until-end"), ""),
-        // This group is never deleted, so its offsets have to expire.
         (format!("consume expiring --group {name}-left --from latest --until-end"), ""),
         (format!("queue send {name}-queue a b c"), ""),
         (format!("queue receive {name}-queue --max 2 --wait 20s --ack"), ""),
@@ -72,6 +70,7 @@ fn round(secure: &SecureCluster, name: &str) -> Result<()> {
     for line in [
         format!("queue delete {name}-queue --yes"),
         format!("group delete {name}"),
+        format!("group delete {name}-left"),
         format!("topic delete {name}-topic --yes"),
         format!("user delete {name} --yes"),
     ] {

@@ -1025,6 +1025,24 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillGroupNearRetention
+        annotations:
+          runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
+          summary: Retention soon deletes records that group {{ $labels.group }} has not
+            read.
+        expr: max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_expiring_records)
+          > 0
+        labels:
+          severity: warning
+      - alert: TidemillGroupLostRecords
+        annotations:
+          runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
+          summary: Records were deleted before group {{ $labels.group }} read them.
+        expr: sum by (namespace, tidemill_dev_cluster, group) (increase(tidemill_broker_group_lost_records_total[1h])
+          > 0 or (tidemill_broker_group_lost_records_total unless tidemill_broker_group_lost_records_total
+          offset 1h))
+        labels:
+          severity: warning
       - alert: TidemillApplicationIsStuck
         annotations:
           runbook_url: docs/guides/stuck-applications.md

@@ -10,7 +10,8 @@ use crate::{
     access::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::{Messages, forward, start_offsets::offset_spec, token::Token},
+    groups::start::offset_spec,
+    messages::{Messages, forward, token::Token},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);

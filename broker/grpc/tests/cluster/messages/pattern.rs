@@ -57,3 +57,24 @@ async fn a_pattern_follows_topics_that_come_and_go() {
     b.kill().await;
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_starts_at_the_end_reads_a_topic_that_was_created_while_it_was_stopped() {
+    let cluster = Cluster::start(3).await;
+    let b = cluster.start_broker(BrokerConfig { internal_partitions: 1, ..cluster.config("a") }).await;
+    within("a broker", b.sup.health().ready()).await;
+    b.create("log-a", 1, &[]).await;
+    write(&b, "log-a", 1).await;
+    let start_at = Some(v1::StartAt { at: Some(At::Latest(true)) });
+    let request = v1::ConsumeRequest { start_at, ..matching("log-.", GROUP) };
+    let stream = consume(&b, request.clone()).await;
+    group_when(&b, |g| g.offsets.iter().any(|o| o.committed == 1)).await;
+    drop(stream);
+    group_when(&b, |g| g.members.is_empty()).await;
+
+    b.create("log-b", 1, &[]).await;
+    write(&b, "log-b", 2).await;
+    assert_numbered(&next(&mut consume(&b, request).await).await.records, 2..3);
+    b.kill().await;
+    cluster.stop().await;
+}

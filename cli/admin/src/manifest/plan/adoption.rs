@@ -5,10 +5,9 @@ use std::collections::HashMap;
 use tidemill_client::v1;
 use tidemill_crd::{Topic, plan::GroupWish};
 use tidemill_queue::{Options, keys};
-use tidemill_runtime::defaults::OFFSETS_RETENTION;
 use tidemill_types::{
     Settings,
-    setting::{Deletion, is_lower, sentence},
+    setting::{Deletion, sentence},
 };
 
 use super::{
@@ -52,14 +51,9 @@ pub(super) fn limits(queue: &GroupWish) -> Vec<Deletion> {
     tidemill_queue::deletions(&queue.name, &Options::stored(&lenient), &Options::stored(&settings))
 }
 
-/// How long brokers keep the offsets of a group that nobody has declared, unless they are configured otherwise, in ms.
-pub(super) fn default_offsets_retention_ms() -> Option<u64> {
-    u64::try_from(OFFSETS_RETENTION.as_millis()).ok()
-}
-
 /// A new ConsumerGroup always takes over the group or queue with its name.
 pub(super) fn of_queue(origin: &Origin, after: &GroupWish, findings: &mut Findings) {
-    if is_lower(after.offsets_retention_ms, default_offsets_retention_ms()) {
+    if after.offsets_retention_ms.is_some() {
         let message = format!("if clients already use group {}, it loses its offsets sooner", after.name);
         findings.add(origin, Effect::Advice, message).is_guess = true;
     }

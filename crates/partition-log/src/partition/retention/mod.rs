@@ -2,6 +2,7 @@
 
 mod full_disks;
 mod future_stamps;
+mod horizon;
 pub(super) mod log_start;
 mod reclaim;
 
@@ -205,14 +206,7 @@ impl<'a> Retention<'a> {
         };
         let times: HashMap<_, _> = unfolded.segments.iter().map(|s| (s.ledger, s.last_append_ms)).collect();
         let closed: Vec<_> = closed_ledgers(&unfolded.view).collect();
-        let mut pieces: Vec<Piece> = (closed.iter())
-            .map(|&(l, base)| Piece {
-                base,
-                records: l.records.unwrap_or(0),
-                bytes: l.length.unwrap_or(0),
-                last_append_ms: None,
-            })
-            .collect();
+        let mut pieces = pieces_of(&closed);
         let open = self.appender.open_ledger();
         let open = open.map(|o| OpenPiece { base: o.base, bytes: o.bytes, has_state: o.has_snapshot });
         let (topic, from) = (self.appender.config(), self.chain.log_start());
@@ -286,6 +280,16 @@ impl<'a> Retention<'a> {
         }
         Ok(read_envelope(&*handle, handle.last_entry(), self.chain.log_start()).await?.append_time_ms)
     }
+}
+
+fn pieces_of(closed: &[(&LedgerRecord, Offset)]) -> Vec<Piece> {
+    let piece = |&(l, base): &(&LedgerRecord, Offset)| Piece {
+        base,
+        records: l.records.unwrap_or(0),
+        bytes: l.length.unwrap_or(0),
+        last_append_ms: None,
+    };
+    closed.iter().map(piece).collect()
 }
 
 impl Summary {

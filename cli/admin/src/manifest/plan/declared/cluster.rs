@@ -298,7 +298,7 @@ pub(super) static ROWS: &[Row] = &[
         When(
             |e| e.is_shorter_key(OFFSETS_RETENTION),
             OffsetsReset,
-            "groups that no manifest declares lose their offsets sooner while they have no members",
+            "Kafka's groups that no manifest declares lose their offsets sooner while they have no members",
         ),
     ),
     (

@@ -11,7 +11,9 @@ use tidemill_crd::{
     wire,
 };
 use tidemill_queue::keys;
+use tidemill_runtime::defaults::OFFSETS_RETENTION;
 use tidemill_types::{
+    group::offsets_retention_limit,
     protection::QUEUE_KEY,
     setting::{is_lower, sentence},
     user::ResourceKind,
@@ -25,6 +27,7 @@ use super::{
     topics::{is_on, owner_of},
 };
 use crate::{
+    group::retention::expires_by_default,
     manifest::plan::{
         adoption, finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps,
     },
@@ -38,6 +41,8 @@ struct Live {
     seen: GroupSeen,
     /// The partitions in which it has a committed offset.
     committed: u64,
+    /// How long it keeps its offsets now, in ms. The cluster does not show the brokers' setting, so the default stands for it.
+    offsets_retention_ms: Option<u64>,
 }
 
 impl Live {
@@ -56,7 +61,13 @@ async fn describe<'a>(client: &Client, name: &'a str) -> Result<(&'a str, Option
     };
     let config = groups.config(name).await?.map(|(config, _)| config);
     let committed = described.offsets.iter().map(|offset| u64::from(offset.committed >= 0)).sum();
-    Ok((name, Some(Live { seen: wire::group::seen(&described, config.as_ref()), committed })))
+    let seen = wire::group::seen(&described, config.as_ref());
+    let offsets_retention_ms = match config.map_or(0, |config| config.offsets_retention_ms) {
+        0 if expires_by_default(&described) => u64::try_from(OFFSETS_RETENTION.as_millis()).ok(),
+        0 => None,
+        ms => offsets_retention_limit(ms),
+    };
+    Ok((name, Some(Live { seen, committed, offsets_retention_ms })))
 }
 
 pub(super) async fn compare(
@@ -129,10 +140,7 @@ fn apply(
         match (action, queue) {
             (GroupAction::Declare { wish: spec, .. }, Some(queue)) => declare_queue(new, queue, spec, seen),
             (GroupAction::Declare { wish: spec, .. }, None) => {
-                // The cluster does not show how long an undeclared group keeps its offsets.
-                let stored = live.seen.config.as_ref().map(|config| config.offsets_retention_ms);
-                let assumed = stored.unwrap_or_else(adoption::default_offsets_retention_ms);
-                if live.committed > 0 && is_lower(spec.offsets_retention_ms, assumed) {
+                if live.committed > 0 && is_lower(spec.offsets_retention_ms, live.offsets_retention_ms) {
                     let message = format!("group {name} loses its offsets sooner while it has no members");
                     seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
                         .details
