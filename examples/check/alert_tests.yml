@@ -237,6 +237,21 @@ tests:
       - {alertname: TidemillDeadLetters, eval_time: 25m, exp_alerts: []}
       - {alertname: TidemillDeadLetters, eval_time: 35m, exp_alerts: *dead-letters}
       - {alertname: TidemillDeadLetters, eval_time: 50m, exp_alerts: []}
+  - name: A pause alerts after an hour.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_group_paused{tidemill_dev_cluster="a", group="billing"}
+        values: 1x90
+    alert_rule_test:
+      - {alertname: TidemillConsumptionPaused, eval_time: 50m, exp_alerts: []}
+      - alertname: TidemillConsumptionPaused
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
+            exp_annotations:
+              summary: The group or queue billing has been paused for an hour.
+              runbook_url: docs/guides/consuming.md#pause-a-group
+
   - name: A group alerts before retention overtakes it, and for an hour after its first loss.
     interval: 1m
     input_series:

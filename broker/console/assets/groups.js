@@ -7,6 +7,11 @@ import { action, actions, code, field, h, link, live, muted, numeric, ownership,
 import { count, some } from "./format.js";
 import { groupFailures, isGroupStuck, isStalled, partitionTrend, recordLink, stalled, trendOrStuck, userText } from "./progress.js";
 
+function stateOf({ paused, members, settled }) {
+  if (paused) return h("strong", { class: "bad" }, "paused");
+  return members === 0 ? "empty" : settled ? "stable" : "rebalancing";
+}
+
 /** @param {Record<string, string>} filter */
 function groupList(filter, options) {
   const trend = trends();
@@ -14,7 +19,7 @@ function groupList(filter, options) {
     noun: "groups",
     load: (state) => read("groups", { ...filter, ...state }),
     heads: [["Name", "name", "text"], "State", ["Members", "members"], ["Lag", "lag"], "Trend", ["Committed/s", "rate"]],
-    row: (g) => [link("groups", g.name), g.members === 0 ? "empty" : g.settled ? "stable" : "rebalancing", count(g.members),
+    row: (g) => [link("groups", g.name), stateOf(g), count(g.members),
       count(g.lag), trendOrStuck(trend(g.name, g.lag, g.earlierLag), g.stuck), count(g.recordsPerSecond)],
     ...options,
   });
@@ -56,7 +61,7 @@ function previewed(name, { label, input, option, verb, plan, apply }) {
       button.textContent = "Preview";
     }, { once: true });
   }
-  return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), fields, preview], confirm: "Preview", run };
+  return { body: [h("p", {}, "Pause ", code(name), " or stop its consumers first."), fields, preview], confirm: "Preview", run };
 }
 
 function resetOffsets(name) {
@@ -100,6 +105,7 @@ export function group(name) {
   }
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
+    g.paused && h("p", { class: "bad", role: "status" }, "Paused: the members of this group get no records until ", code("tidemill group resume"), " or its manifest resumes it."),
     groupFailures(name, g),
     deadLettersOf(name, g.deadLetters, page.refresh),
     lag.chart(isGroupStuck(g)),

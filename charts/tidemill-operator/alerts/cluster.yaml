@@ -249,6 +249,15 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is more than 100,000 records behind."
           runbook_url: docs/guides/stuck-applications.md
+      - alert: TidemillConsumptionPaused
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_paused) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The group or queue {{ $labels.group }} has been paused for an hour."
+          runbook_url: docs/guides/consuming.md#pause-a-group
       - alert: TidemillGroupNearRetention
         expr: >-
           max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_expiring_records) > 0

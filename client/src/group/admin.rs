@@ -193,6 +193,19 @@ impl Groups {
         self.client.call_coordinator(&group, Permission::Read, &format!("reset group {group}"), reset).await
     }
 
+    /// Pauses or resumes a group or a queue. The members of a paused group stay, and release their partitions.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, `WRONG_STATE` if the group has Kafka's consumers, or no answer within the deadline.
+    pub fn set_paused<'a>(&'a self, group: &'a str, paused: bool) -> Reply<'a, ()> {
+        Box::pin(async move {
+            let request = v1::SetGroupPausedRequest { group: group.to_owned(), paused };
+            let what = format!("{} group {group}", if paused { "pause" } else { "resume" });
+            let call = rpc!(self.epoch, groups.set_group_paused(request));
+            self.client.call_coordinator(group, Permission::Manage, &what, call).await.map(drop)
+        })
+    }
+
     /// Makes a dead letter of the record on which a group keeps failing, so that its consumers skip it.
     ///
     /// # Errors

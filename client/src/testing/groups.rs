@@ -280,6 +280,13 @@ impl v1::groups_server::Groups for Broker {
         unsupported()
     }
 
+    async fn set_group_paused(
+        &self,
+        _: Request<v1::SetGroupPausedRequest>,
+    ) -> Answer<v1::SetGroupPausedResponse> {
+        unsupported()
+    }
+
     async fn dead_letter_record(
         &self,
         _: Request<v1::DeadLetterRecordRequest>,

@@ -34,6 +34,17 @@ pub enum GroupError {
         /// How many.
         members: usize,
     },
+    /// The operation needs a paused group whose members have released their partitions.
+    #[error("the group is paused, but {members} of its members have not released their partitions yet")]
+    Releasing {
+        /// How many.
+        members: usize,
+    },
+    /// A Kafka consumer wants to join a paused group.
+    #[error(
+        "the group is paused, and a Kafka consumer cannot join it; resume it with `tidemill group resume`"
+    )]
+    Paused,
     /// Somebody else declared the group.
     #[error("it is claimed by {owner}")]
     Claimed {
@@ -89,12 +100,12 @@ impl GroupError {
             Self::Fenced { .. } | Self::Classic(_) => ErrorCode::FencedMember,
             Self::MemberInUse => ErrorCode::MemberInUse,
             Self::InstanceInUse { .. } => ErrorCode::InstanceInUse,
-            Self::NotEmpty { .. } => ErrorCode::GroupNotEmpty,
+            Self::NotEmpty { .. } | Self::Releasing { .. } => ErrorCode::GroupNotEmpty,
             Self::Claimed { .. } => ErrorCode::GroupClaimed,
             Self::TopicDeleted => ErrorCode::UnknownTopic,
             Self::Unstable => ErrorCode::UnstableOffsets,
             Self::TooMany { .. } => ErrorCode::Overloaded,
-            Self::Redriven => ErrorCode::WrongState,
+            Self::Redriven | Self::Paused => ErrorCode::WrongState,
             Self::Mode { .. } => ErrorCode::Unsupported,
             Self::Invalid { .. } => ErrorCode::InvalidArgument,
         }

@@ -42,6 +42,7 @@ pub use model::{
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
 pub use notes::{FailingRecord, PartitionNote};
+pub use ops::pause::{PAUSED_SETTING, is_paused};
 pub use ops::{
     Enrolment, MAX_ZONE_BYTES, NO_TOPICS, NotCopied, OwnerZones, Poll, PollAction, Start, StreamId,
 };

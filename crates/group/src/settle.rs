@@ -98,6 +98,9 @@ fn retarget(g: &mut Group, topics: &Topics, owners: Option<&OwnerZones>, now: No
     if let Some(locality) = Locality::of(g.assignor(), &candidates, &counts, owners) {
         target = locality.adjust(&target, dirty.repair);
     }
+    if g.is_paused() {
+        target.values_mut().for_each(BTreeSet::clear);
+    }
     let moved = target.iter().any(|(id, t)| g.state.members.get(id).is_some_and(|m| m.target != *t));
     g.state.begin_created(topics, &counts, now, dirty);
     dirty.history |= g.state.note_subscriptions(topics);

@@ -31,6 +31,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
             "name": g.name,
             "members": g.members,
             "settled": g.settled,
+            "paused": group_name(&g.name).is_ok_and(|name| call.broker.groups().is_paused(&name)),
             "lag": g.lag,
             "earlierLag": earlier.get(&g.name),
             "stuck": progress::is_stuck(&stuck, &g.name),
@@ -82,6 +83,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     Ok(json!({
         "longestStallMs": running.map(|p| p.stalled_ms).max(),
         "owner": group.owner,
+        "paused": call.broker.groups().is_paused(&name),
         "deadLetters": dead_letters,
         "lag": lag(&group),
         "members": members.collect::<Vec<_>>(),

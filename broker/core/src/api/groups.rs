@@ -83,6 +83,8 @@ pub struct FetchedOffset {
 pub struct GroupListing {
     /// Its name, state and size.
     pub summary: Summary,
+    /// Whether its members are to have no partitions.
+    pub paused: bool,
     /// The `host:port` of its coordinator.
     pub coordinator: String,
 }

@@ -1,6 +1,7 @@
 //! The configuration of a group, which is stored in the metadata quorum.
 
 use futures::future::BoxFuture;
+use tidemill_group::PAUSED_SETTING;
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version,
     gate::Permit,
@@ -16,6 +17,7 @@ use crate::{
 fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
     if record.config.mode == GroupMode::Stream {
         record.config.settings.set(tidemill_queue::keys::OWNER, None);
+        record.config.settings.set(PAUSED_SETTING, None);
     } else {
         // The hold stays visible, so that a manifest which matches the backup is still applied.
         let mut visible = tidemill_queue::visible_settings(&record.config.settings);
@@ -37,19 +39,22 @@ impl Groups {
         self.set_group_config(ctx, &name, permit.remove_group(name.clone(), version)).await
     }
 
-    /// Stores a configuration that the caller has authorized and validated.
+    /// Stores a configuration that the caller has authorized and validated. A consumer group keeps its pause.
     pub(crate) async fn store_group_config(
         &self,
         ctx: &RequestContext,
         name: GroupName,
         version: Option<Version>,
-        config: GroupConfig,
+        mut config: GroupConfig,
     ) -> Result<Version, RequestError> {
+        if config.mode == GroupMode::Stream {
+            config.settings.set(PAUSED_SETTING, self.is_paused(&name).then(|| true.to_string()));
+        }
         self.set_group_config(ctx, &name, Command::ConfigureGroup { name: name.clone(), version, config })
             .await
     }
 
-    async fn set_group_config(
+    pub(super) async fn set_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

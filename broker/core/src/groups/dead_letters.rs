@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use tidemill_group::{FailingRecord, GroupState, Member, MemberId};
+use tidemill_group::{FailingRecord, GroupState};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Groups, machine::GroupMachine};
@@ -26,12 +26,7 @@ pub(crate) enum Reach {
 
 impl Reach {
     fn of(group: &GroupState) -> Self {
-        // That is how a member of Kafka's consumer protocol joins. The Rust client counts its attempts, and a stream has an
-        // incarnation or is named after its instance.
-        let is_anonymous = |(id, m): (&MemberId, &Member)| {
-            m.attempt == 0 && m.incarnation == 0 && m.instance.as_deref() != Some(&**id)
-        };
-        if group.classic.is_some() || group.members.iter().any(is_anonymous) {
+        if group.classic.is_some() || group.has_kafka_members() {
             return Self::Anonymous;
         }
         let held = group.members.values().flat_map(|m| m.assigned.keys());

@@ -38,6 +38,7 @@ async fn update(groups: &Groups) {
     groups.stalls.lock().prune();
     groups.prune_dead_letter_counts().await;
     let most = usize::try_from(groups.node.config().group_lag_series).unwrap_or(usize::MAX);
+    groups.export_pauses(most);
     if most == 0 {
         return;
     }

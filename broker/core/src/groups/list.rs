@@ -68,6 +68,6 @@ impl Groups {
             .member(self.node.member())
             .map(|m| address(&m.endpoint))
             .unwrap_or_default();
-        GroupListing { summary, coordinator }
+        GroupListing { paused: self.is_paused(&summary.name), summary, coordinator }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod members;
 mod memory;
 mod overtaking;
 mod owner_zones;
+mod pause;
 mod positions;
 mod readers;
 mod records;

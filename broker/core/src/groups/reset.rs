@@ -54,6 +54,9 @@ impl Groups {
                 authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             }
             self.await_departures(ctx, &r.group).await?;
+            if !r.evict {
+                self.await_releases(ctx, &r.group).await?;
+            }
             if r.rewind_only && matches!(r.target, ResetTarget::Remove) {
                 let why = "a group without an offset can start anywhere";
                 return Err(RequestError::invalid_because("rewind_only", why, "false with remove"));
@@ -61,17 +64,21 @@ impl Groups {
             let id = r.once.as_ref().map(|(id, _)| id.clone());
             let current = self.query_group(ctx, &r.group, move |c, name| {
                 let applied = id.is_some_and(|id| c.reset_done(name, &id));
-                c.group(name).map(|g| (applied, g.members.len(), g.offsets.clone()))
+                c.describe(name).map(|g| {
+                    let evicted =
+                        if g.is_paused() { g.busy_members().count() } else { g.state.members.len() };
+                    (applied, evicted, g.check_idle().err(), g.state.offsets.clone())
+                })
             });
             let current = current.await?;
             let exists = current.is_some();
-            let (applied, members, before) = current.unwrap_or_default();
+            let (applied, members, busy, before) = current.unwrap_or_default();
             if applied {
                 return Ok(ResetResult { already: true, ..ResetResult::default() });
             }
             // A dry run fails too, because the members would make its plan obsolete.
-            if members > 0 && !r.evict {
-                return Err(group_error(&r.group, &GroupError::NotEmpty { members }));
+            if let Some(error) = busy.filter(|_| !r.evict) {
+                return Err(group_error(&r.group, &error));
             }
             let mut plan = self.plan_reset(ctx, &r, &before).await?;
             if plan.is_empty() && r.once.is_none() {

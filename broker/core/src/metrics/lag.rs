@@ -41,6 +41,9 @@ declare_metrics! {
             "Records that a group has not read, and that have used 80% of their retention time or size";
         lost: Family<GroupLabel, Counter> => "group_lost_records",
             "Records that were deleted before a group read them";
+        paused: Family<GroupLabel, Gauge<i64, AtomicI64>> => "group_paused",
+            "1 for each group or queue that is paused";
+        paused_groups: Arc<Mutex<BTreeSet<String>>>;
         exported: Arc<Mutex<BTreeSet<LagLabels>>>;
         stalled_groups: Arc<Mutex<BTreeSet<String>>>;
         overtaken_groups: Arc<Mutex<BTreeSet<String>>>;
@@ -83,6 +86,18 @@ impl LagMetrics {
             let counter = self.lost.get_or_create(&GroupLabel { group });
             counter.inc_by(total.saturating_sub(counter.get()));
         }
+    }
+
+    /// Replaces the groups and queues that are paused.
+    pub(crate) fn replace_paused(&self, now: BTreeSet<String>) {
+        let mut exported = self.paused_groups.lock();
+        for gone in exported.difference(&now) {
+            self.paused.remove(&GroupLabel { group: gone.clone() });
+        }
+        for group in &now {
+            self.paused.get_or_create(&GroupLabel { group: group.clone() }).set(1);
+        }
+        *exported = now;
     }
 
     /// Replaces the stalls of all groups, in seconds, each with the failures of its worst record.

@@ -21,8 +21,9 @@ pub(crate) fn claim_to_proto(c: Claim) -> v1::GroupClaim {
     v1::GroupClaim { uid: c.uid, owner: c.owner }
 }
 
-pub(crate) fn summary(GroupListing { summary: s, coordinator }: GroupListing) -> v1::GroupSummary {
+pub(crate) fn summary(GroupListing { summary: s, paused, coordinator }: GroupListing) -> v1::GroupSummary {
     let state = match (s.members, s.settled) {
+        (0, _) | (_, true) if paused => "paused",
         (0, _) => "empty",
         (_, true) => "stable",
         (_, false) => "rebalancing",
@@ -36,6 +37,7 @@ pub(crate) fn summary(GroupListing { summary: s, coordinator }: GroupListing) ->
         assignor: group_config::assignor_name(s.assignor).to_owned(),
         coordinator,
         claim: s.claim.map(claim_to_proto),
+        paused,
     }
 }
 
@@ -50,7 +52,7 @@ pub(crate) fn listing(s: v1::GroupSummary) -> Result<GroupListing, RequestError>
         assignor: group_config::assignor(&s.assignor)?,
         claim: s.claim.map(claim),
     };
-    Ok(GroupListing { summary, coordinator: s.coordinator })
+    Ok(GroupListing { summary, paused: s.paused, coordinator: s.coordinator })
 }
 
 pub(crate) fn description(

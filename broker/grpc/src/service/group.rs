@@ -182,6 +182,17 @@ impl Groups for GroupService {
         .await
     }
 
+    async fn set_group_paused(
+        &self,
+        request: Request<v1::SetGroupPausedRequest>,
+    ) -> Reply<v1::SetGroupPausedResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.queues().admin().set_group_paused(&ctx, &group_name(&r.group)?, r.paused).await?;
+            Ok(v1::SetGroupPausedResponse {})
+        })
+        .await
+    }
+
     async fn dead_letter_record(
         &self,
         request: Request<v1::DeadLetterRecordRequest>,

@@ -3,6 +3,7 @@
 mod dead_letters;
 mod failing;
 mod offsets;
+mod pause;
 mod reset;
 pub(crate) mod retention;
 mod shift;
@@ -42,7 +43,17 @@ pub enum GroupCommand {
         #[arg(long, value_name = "DURATION", allow_negative_numbers = true, value_parser = retention::parse)]
         offsets_retention: u64,
     },
-    /// Reset the committed offsets of a group that has no members. Without --execute, this only shows the plan.
+    /// Stop giving records to a group or a queue. Its members stay, finish what they hold and release their partitions.
+    Pause {
+        /// Group name.
+        name: String,
+    },
+    /// Let a paused group or queue continue.
+    Resume {
+        /// Group name.
+        name: String,
+    },
+    /// Reset the committed offsets of a group that is paused or has no members. Without --execute, this only shows the plan.
     Reset {
         /// Group name.
         name: String,
@@ -193,6 +204,8 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
                 )
                 .await
             }
+            GroupCommand::Pause { name } => pause::set(&groups, &name, true).await,
+            GroupCommand::Resume { name } => pause::set(&groups, &name, false).await,
             GroupCommand::DeadLetter(args) => Box::pin(failing::give_up(&client, args)).await,
             GroupCommand::Delete { name, confirm } => delete(&client, &name, confirm).await,
             GroupCommand::DeleteOffsets { name, topics, confirm, output } => {

@@ -95,7 +95,7 @@ async fn use_states_of_queues(client: &Client, groups: &mut [v1::GroupSummary]) 
 fn json_of(g: &v1::GroupSummary, lag: Option<u64>) -> Value {
     json!({
         "name": g.name, "state": g.state, "members": g.members, "offsets": g.offsets, "assignor": g.assignor,
-        "epoch": g.epoch, "coordinator": g.coordinator, "lag": lag,
+        "epoch": g.epoch, "coordinator": g.coordinator, "lag": lag, "paused": g.paused,
     })
 }
 
@@ -182,7 +182,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     };
     let or_null = |n: i64| (n >= 0).then_some(n);
     let value = json!({
-        "name": s.name, "state": s.state, "assignor": s.assignor, "epoch": s.epoch,
+        "name": s.name, "state": s.state, "assignor": s.assignor, "epoch": s.epoch, "paused": s.paused,
         "coordinator": s.coordinator, "lag": total, "offsetsRetentionMs": retention.and_then(|(_, ms)| ms),
         "deadLetters": dead_letters,
         "members": d.members.iter().map(|m| json!({

@@ -14,8 +14,8 @@ pub use queue::{DedupScope, Filter, GivenUp, HeaderMatch, Overflow};
 pub use queue_state::current_queue_state;
 pub use report::{GroupMemory, LagBucket, REPORT_MS, STEADY_MS, Steady};
 pub use spec::{
-    Assignment, ConsumerGroup, ConsumerGroupSpec, Delivery, GroupDeletionPolicy, GroupLimits, GroupMode,
-    MemberPartitions, QueueStorage, Reset, Strategy,
+    Assignment, ConsumerGroup, ConsumerGroupSpec, Consumption, Delivery, GroupDeletionPolicy, GroupLimits,
+    GroupMode, MemberPartitions, QueueStorage, Reset, Strategy,
 };
 pub use status::{AssignmentStatus, ConsumerGroupStatus, LastReset};
 pub(crate) use validate::parse_partition;

@@ -146,6 +146,7 @@ impl GroupMemory {
 
 fn shown_state(state: &str) -> &str {
     match state {
+        "paused" => "Paused",
         "stable" => "Stable",
         "rebalancing" => "Rebalancing",
         _ => "Empty",

@@ -118,6 +118,10 @@ pub struct ConsumerGroupSpec {
     /// Thresholds for the LagWithinLimit condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<GroupLimits>,
+    /// Paused makes the members finish what they hold and get nothing more, and Active lets them continue. A `reset` waits for the
+    /// pause, and the end of a pause waits for the `reset`. Without this field, `tidemill group pause` and `resume` decide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consumption: Option<Consumption>,
     /// Resets the committed offsets, once for each new `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<Reset>,
@@ -130,7 +134,7 @@ pub struct ConsumerGroupSpec {
     /// group has no members, and with `storage` also the topic, which can be restored for 72 hours.
     #[serde(default)]
     pub deletion_policy: GroupDeletionPolicy,
-    /// If true, the operator stops reconciling this ConsumerGroup.
+    /// If true, the operator stops reconciling this ConsumerGroup. To pause its consumers, set `consumption` instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -165,6 +169,16 @@ pub enum GroupMode {
     Queue,
     /// As Queue, in order within a message group.
     FifoQueue,
+}
+
+/// Whether the members of a group, or the workers of a queue, get records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+pub enum Consumption {
+    /// They do.
+    Active,
+    /// They stay connected, and get none.
+    Paused,
 }
 
 /// Who reads which partition.
@@ -327,7 +341,7 @@ pub struct Reset {
         )
     )]
     pub to: String,
-    /// If true, the reset waits until the group has no members. If false, the members are removed first and rejoin automatically.
+    /// If true, the reset waits until the group is paused or has no members. If false, the members are removed first and rejoin automatically.
     #[serde(default = "yes")]
     pub require_empty: bool,
 }

@@ -19,8 +19,8 @@ pub struct ConsumerGroupStatus {
     /// Name of the group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
-    /// State of a stream group: Empty (no members), Rebalancing or Stable. State of a queue: Empty (no messages), Active (workers
-    /// process messages), Waiting (it has messages that no worker processes) or Paused.
+    /// State of a stream group: Empty (no members), Rebalancing, Stable or Paused. State of a queue: Empty (no messages), Active
+    /// (workers process messages), Waiting (it has messages that no worker processes) or Paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// Number of members.

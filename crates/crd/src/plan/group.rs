@@ -11,7 +11,8 @@ use super::{
 use crate::{
     ConditionChange, ConsumerGroup, Outcome, Reason, Verdict,
     group::{
-        GroupDeletionPolicy, GroupMode, Strategy, parse_partition, parse_position, queue_settings, validate,
+        Consumption, GroupDeletionPolicy, GroupMode, Strategy, parse_partition, parse_position,
+        queue_settings, validate,
     },
 };
 
@@ -62,6 +63,8 @@ pub struct GroupSeen {
     pub state: String,
     /// Members.
     pub members: u32,
+    /// Whether the group or queue is paused.
+    pub is_paused: bool,
     /// Who reads what.
     pub assignments: BTreeMap<String, BTreeSet<TopicPartition>>,
     /// Records behind, if known.
@@ -150,6 +153,13 @@ pub enum GroupAction {
         to: StartAt,
         /// Members are removed first; they join again.
         evict: bool,
+    },
+    /// Pause or resume the group or queue.
+    SetPaused {
+        /// Name of the group.
+        name: String,
+        /// False resumes it.
+        paused: bool,
     },
     /// Free the claim and touch nothing else.
     Release {
@@ -257,7 +267,15 @@ pub fn plan_group_in(
     if !has {
         return plan;
     }
-    reset_once(&mut plan, object, &wish, group);
+    // A reset needs the pause, so it comes after a new one and before the end of an old one.
+    let pauses = spec.consumption == Some(Consumption::Paused);
+    if pauses && !group.is_paused {
+        set_paused(&mut plan, &wish.name, true);
+    }
+    reset_once(&mut plan, object, &wish, group, pauses || group.is_paused);
+    if spec.consumption == Some(Consumption::Active) && group.is_paused {
+        set_paused(&mut plan, &wish.name, false);
+    }
     let absent = seen.topics.as_ref().and_then(|topics| topics.first_missing(object.group));
     if let Some(topics) = &seen.topics
         && let Err(verdict) = storage::plan(&mut plan, object.group, topics)
@@ -314,16 +332,35 @@ fn claim(object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) -> (Group
     (plan, true)
 }
 
+fn set_paused(plan: &mut GroupPlan, name: &str, paused: bool) {
+    let (reason, change) =
+        if paused { ("Pausing", "Active -> Paused") } else { ("Resuming", "Paused -> Active") };
+    plan.verdict =
+        Verdict::new(Outcome::Working, reason, format!("the consumption of group {name} is changing"));
+    plan.differences.push(format!("consumption: {change}"));
+    plan.actions.push(GroupAction::SetPaused { name: name.to_owned(), paused });
+}
+
 /// Once per new id; applying the same manifest again does nothing, whoever applies it.
-fn reset_once(plan: &mut GroupPlan, object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) {
+fn reset_once(
+    plan: &mut GroupPlan,
+    object: GroupObject<'_>,
+    wish: &GroupWish,
+    group: &GroupSeen,
+    is_paused: bool,
+) {
     let Some(reset) = &object.group.spec.reset else { return };
     if group.resets.iter().any(|(id, _)| *id == reset.id) {
         return;
     }
     // Checked with the rest of the spec.
     let Some(to) = parse_position(&reset.to) else { return };
-    if reset.require_empty && group.members > 0 {
-        let why = format!("reset {} is waiting until the group has no members", reset.id);
+    // In a paused group, the broker waits until the members have released their partitions.
+    if reset.require_empty && group.members > 0 && !is_paused {
+        let why = format!(
+            "reset {} is waiting until the group has no members, or is paused with spec.consumption",
+            reset.id
+        );
         plan.verdict = Verdict::new(Outcome::Working, "WaitingForEmptyGroup", why);
         return;
     }
@@ -336,7 +373,7 @@ fn reset_once(plan: &mut GroupPlan, object: GroupObject<'_>, wish: &GroupWish, g
         id: reset.id.clone(),
         shown: reset.to.clone(),
         to,
-        evict: !reset.require_empty,
+        evict: !reset.require_empty && !is_paused,
     });
 }
 

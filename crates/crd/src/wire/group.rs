@@ -37,6 +37,7 @@ pub fn seen(d: &v1::DescribeGroupResponse, config: Option<&v1::GroupConfig>) -> 
         resets: declared.resets.iter().map(|r| (r.id.clone(), r.to.clone())).collect(),
         state: summary.state,
         members: summary.members,
+        is_paused: summary.paused,
         assignments: d
             .members
             .iter()

@@ -105,6 +105,7 @@ impl World {
                 }
             }
             GroupAction::Storage(_) => unreachable!("no topics are observed"),
+            GroupAction::SetPaused { .. } => unreachable!("no spec sets consumption"),
             GroupAction::Release { uid, .. } => {
                 let r = Release { group: name(), uid: uid.clone(), delete: false };
                 self.c.release(&r).answer.unwrap();

@@ -65,6 +65,7 @@ impl Coordinator {
         let who = &join.who;
         self.check_mode(&who.group)?;
         check_fields(join)?;
+        self.check_not_paused(&who.group)?;
         self.check_no_redriven(&who.group)?;
         let key = (who.group.clone(), who.member.clone());
         let group = self.groups.get(&who.group);

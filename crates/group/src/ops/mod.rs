@@ -9,6 +9,7 @@ mod heartbeat;
 mod join;
 mod leave;
 mod notes;
+pub(crate) mod pause;
 mod poll;
 mod report;
 mod reset;

@@ -66,7 +66,7 @@ impl Coordinator {
         let (name, id) = (group.clone(), member.clone());
         let outcome = match action {
             PollAction::Join { instance, client, rebalance_ms } => {
-                if let Err(error) = self.check_no_redriven(&group) {
+                if let Err(error) = self.check_not_paused(&group).and(self.check_no_redriven(&group)) {
                     return Outcome::refused(error);
                 }
                 owned = Some(BTreeSet::new());

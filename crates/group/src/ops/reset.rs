@@ -27,7 +27,12 @@ impl Coordinator {
         }
         let name = r.group;
         let mut effects = self.edit(&name, now, |g, dirty| {
-            let all: Vec<MemberId> = g.state.members.keys().cloned().collect();
+            // The idle members of a paused group stay.
+            let all: Vec<MemberId> = if g.is_paused() {
+                g.busy_members().cloned().collect()
+            } else {
+                g.state.members.keys().cloned().collect()
+            };
             for id in &all {
                 settle::remove(g, id, dirty);
             }
@@ -93,12 +98,10 @@ impl Coordinator {
                 return Err(GroupError::invalid("metadata", format!("at most {max} bytes")));
             }
         }
-        match self.groups.get(&r.group) {
-            Some(g) if !g.state.members.is_empty() && !r.evict => {
-                Err(GroupError::NotEmpty { members: g.state.members.len() })
-            }
-            _ => self.check_room(&r.group),
+        if let Some(g) = self.groups.get(&r.group).filter(|_| !r.evict) {
+            g.check_idle()?;
         }
+        self.check_room(&r.group)
     }
 }
 

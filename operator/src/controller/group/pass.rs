@@ -161,12 +161,17 @@ pub(super) async fn act(
             GroupAction::Storage(_) => "ChangeQueueStorage",
             GroupAction::Declare { .. } => "DeclareGroup",
             GroupAction::Reset { .. } => "ResetGroup",
+            GroupAction::SetPaused { paused: true, .. } => "PauseGroup",
+            GroupAction::SetPaused { paused: false, .. } => "ResumeGroup",
             GroupAction::Release { .. } => "ReleaseGroup",
             GroupAction::Remove { .. } => "RemoveGroup",
         };
         let told = match &action {
             GroupAction::Reset { id, shown, .. } => {
                 Some(format!("reset {id}: moved the committed offsets to {shown}"))
+            }
+            GroupAction::SetPaused { paused, .. } => {
+                Some(format!("{} the consumption", if *paused { "paused" } else { "resumed" }))
             }
             _ => None,
         };
@@ -205,6 +210,9 @@ async fn carry_out(action: GroupAction, shared: &Shared, cluster: &Cluster) -> R
                 groups.reset_once(&name, &topics, &to, (&id, &shown), evict).await
             };
             calls.run(reset).await.map(|r| r.executed)
+        }
+        GroupAction::SetPaused { name, paused } => {
+            calls.run(|groups| async move { groups.set_paused(&name, paused).await }).await.map(|()| true)
         }
         GroupAction::Release { name, uid } => {
             calls.run(|groups| async move { groups.release(&name, &uid, false).await }).await.map(|_| true)

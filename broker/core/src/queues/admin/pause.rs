@@ -1,15 +1,18 @@
 //! Pauses and resumes the deliveries of a queue.
 //!
-//! The pause is an internal setting, so every change of the configuration keeps it and no manifest can express it. The
+//! The pause is an internal setting, so every change of the configuration keeps it. The
 //! coordinator copies it into the queue's state, where every protocol's leases are decided.
 
 use futures::future::BoxFuture;
 use tidemill_queue::keys;
-use tidemill_types::meta::{QueueChange, Rejection};
+use tidemill_types::{
+    GroupName,
+    meta::{QueueChange, Rejection},
+};
 
 use super::{QueueAdmin, delete::rejected};
 use crate::{
-    access::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize},
     api::QueueInfo,
     error::RequestError,
     names::group_name,
@@ -21,6 +24,26 @@ use crate::{
 };
 
 impl QueueAdmin {
+    /// Pauses or resumes a consumer group that this broker coordinates, or a queue.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, `WRONG_STATE` if the group has Kafka's consumers, or as [`Self::set_paused`].
+    pub fn set_group_paused<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        paused: bool,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Manage, Resource::Group(name.as_str()))?;
+            self.metadata.refresh_metadata(ctx).await?;
+            if self.catalog.definition(name).is_ok() {
+                return self.set_paused(ctx, name.as_str(), paused).await.map(drop);
+            }
+            self.groups.set_paused(ctx, name, paused).await
+        })
+    }
+
     /// Pauses or resumes a queue. Once a pause has returned, the queue leases no message. It still accepts messages, and
     /// workers can settle those that they hold. Repeating the request succeeds.
     ///

@@ -163,6 +163,7 @@ async fn applied(
         && spec.assignment.is_none()
         && spec.start_at.is_none()
         && spec.offsets_retention.is_none()
+        && spec.consumption.is_none()
         && spec.reset.is_none();
     let mut done = Done::Unchanged;
     for round in 0..ROUNDS {
@@ -248,6 +249,7 @@ async fn carry_out(client: &Client, action: GroupAction) -> Result<Option<Done>,
             };
             groups.reset_once(&name, &topics, &to, (&id, &shown), evict).await.map(drop)
         }
+        GroupAction::SetPaused { name, paused } => groups.set_paused(&name, paused).await,
         GroupAction::Release { name, uid } => groups.release(&name, &uid, false).await.map(drop),
         GroupAction::Remove { name, uid } => groups.release(&name, &uid, true).await.map(drop),
     };

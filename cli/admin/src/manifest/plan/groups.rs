@@ -80,6 +80,7 @@ pub(super) fn applied(group: &ConsumerGroup) -> GroupSeen {
         match action {
             GroupAction::Declare { wish: config, .. } => seen.config = Some(config),
             GroupAction::Reset { id, shown, .. } => seen.resets.push((id, shown)),
+            GroupAction::SetPaused { paused, .. } => seen.is_paused = paused,
             GroupAction::Storage(_) | GroupAction::Release { .. } | GroupAction::Remove { .. } => {}
         }
     }

@@ -40,7 +40,7 @@ pub(super) static GROUP: &[Row] = &[
     ("spec", "storage.partitions", Rule(KeysMove)),
     ("spec", "assignment.static", Rule(ClientsStop)),
     // Committed offsets stay as they are. The start of a topic's first queue has a rule of its own.
-    ("spec", "assignment.strategy limits.maxLag startAt", Harmless),
+    ("spec", "assignment.strategy consumption limits.maxLag startAt", Harmless),
 ];
 
 pub(super) static EXCHANGE: &[Row] = &[
