@@ -81,7 +81,7 @@ fn a_lower_default_retention_does_not_reach_a_protected_topic() -> Result<()> {
     }
     cluster.until("the unprotected topic expires", || count(&cluster, "control"), |left| *left == 0)?;
     assert_eq!(count(&cluster, "kept")?, 1);
-    let asked = cluster.attempt("topic alter kept --deletion-protection=false --force", "")?;
-    ensure!(asked.code == Some(2) && asked.stderr.contains("older than 1s"), "{asked:?}");
+    cluster.ok("topic alter kept --deletion-protection=false --force --yes")?;
+    cluster.until("the lower default applies", || count(&cluster, "kept"), |left| *left == 0)?;
     Ok(())
 }
