@@ -250,7 +250,7 @@ tests:
           - exp_labels: {severity: warning, tidemill_dev_cluster: a, group: billing}
             exp_annotations:
               summary: The group or queue billing has been paused for an hour.
-              runbook_url: docs/guides/consuming.md#pause-a-group
+              runbook_url: docs/guides/stuck-applications.md#pause-a-group-or-queue
 
   - name: A group alerts before retention overtakes it, and for an hour after its first loss.
     interval: 1m

@@ -257,7 +257,7 @@ groups:
           severity: warning
         annotations:
           summary: "The group or queue {{ $labels.group }} has been paused for an hour."
-          runbook_url: docs/guides/consuming.md#pause-a-group
+          runbook_url: docs/guides/stuck-applications.md#pause-a-group-or-queue
       - alert: TidemillGroupNearRetention
         expr: >-
           max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_expiring_records) > 0

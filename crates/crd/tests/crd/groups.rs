@@ -490,3 +490,23 @@ fn only_a_queue_can_be_protected() {
     assert_eq!(verdict.outcome, Outcome::Rejected);
     assert!(verdict.message.contains("deletionProtection requires mode Queue"), "{verdict:?}");
 }
+
+#[test]
+fn a_reset_follows_the_start_of_a_pause_and_precedes_its_end() {
+    let steps = |consumption: Value, is_paused: bool| {
+        let spec = json!({"consumption": consumption, "reset": {"id": "r", "to": "earliest"}});
+        let seen = GroupSeen { members: 3, is_paused, ..GroupSeen::default() };
+        let name = |action: &GroupAction| match action {
+            GroupAction::SetPaused { paused: true, .. } => Some("pause"),
+            GroupAction::SetPaused { paused: false, .. } => Some("resume"),
+            GroupAction::Reset { evict: false, .. } => Some("reset"),
+            _ => None,
+        };
+        let plan = plan_group(object(&group("billing", spec), "1"), &observed(Some(seen)));
+        plan.actions.iter().filter_map(name).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(steps(json!("Paused"), false), "pause reset");
+    assert_eq!(steps(json!("Active"), true), "reset resume");
+    assert_eq!(steps(json!("Active"), false), "");
+    assert_eq!(steps(Value::Null, true), "reset");
+}

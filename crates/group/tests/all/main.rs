@@ -14,6 +14,7 @@ mod history;
 mod membership;
 mod notes;
 mod offsets;
+mod pause;
 mod polls;
 mod random;
 mod reports;

@@ -2,6 +2,7 @@
 //! other consumes it while it is scaled and while brokers are killed.
 
 mod pods;
+mod transform;
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -9,6 +9,7 @@ mod filter;
 mod keyless;
 mod membership;
 mod pattern;
+mod pause;
 mod pipelined;
 mod publish;
 mod publisher;
