@@ -27,10 +27,8 @@ fn a_read_waits_for_a_transaction_that_hides_confirmed_records() -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let mut transaction = runtime.block_on(async {
         let client = Client::connect(ClientConfig::new([cluster.server()])).await?;
-        let config = TransactionConfig {
-            timeout: std::time::Duration::from_mins(10),
-            ..TransactionConfig::new("writer")
-        };
+        let mut config = TransactionConfig::new("writer");
+        config.timeout = std::time::Duration::from_mins(10);
         let transaction = client.transactional_producer(config).await?;
         let topic = transaction.producer().topic(&topic).await?;
         transaction.producer().send(&topic, SendRecord::new(None, Some(b"1"))).await?.await?;

@@ -106,7 +106,7 @@ impl Messages {
             (Err(error), Some(source)) => Some((*source, error)),
             _ => return Err(RequestError::invalid("outputs.sources", sources.len(), "one for each record")),
         };
-        let mut accepted = AcceptedOutputs { list, count };
+        let accepted = AcceptedOutputs { list, count };
         if topic.schemas.is_some() || self.metadata.readers(&topic.name).is_some() {
             refusal = self.first_violation(ctx, &topic, &accepted).await?.or(refusal);
         }
