@@ -10,6 +10,7 @@ use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt};
 use super::{
     produce::Record,
     transactions::{Isolation, Producer, TransactionalId},
+    transform::{CommittedOutputs, GivenUpInput, OutputList, RefusedOutput},
 };
 use crate::error::RequestError;
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_group::{Effects, GroupError, GroupState, Outcome, PAUSED_SETTING, is_paused};
-use tidemill_types::{ErrorCode, GroupMode, GroupName, Version, give_up::GIVE_UP_LEVEL};
+use tidemill_types::{ErrorCode, GroupMode, GroupName, Version, give_up::GIVE_UP_LEVEL, meta::Command};
 
 use super::{Groups, find::group_error, machine::GroupMachine};
 use crate::{
@@ -73,7 +73,8 @@ impl Groups {
         }
         if is_paused(&config) != paused {
             config.settings.set(PAUSED_SETTING, paused.then(|| true.to_string()));
-            self.set_group_config(ctx, name.clone(), Some(version), Some(config)).await?;
+            let command = Command::ConfigureGroup { name: name.clone(), version: Some(version), config };
+            self.set_group_config(ctx, name, command).await?;
             self.metadata.refresh_metadata(ctx).await?;
         }
         let (metadata, group) = (self.metadata.clone(), name.clone());
