@@ -55,6 +55,13 @@ pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Optio
         .then_some(own.unwrap_or(config.default_retention_ms(broker.retention_ms)))
 }
 
+/// The age at which a record can be deleted although a group has not read it. Acknowledgements wait only for the default retention.
+pub(crate) fn unread_retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
+    let deletes_on_ack = config.settings.parse(topic_settings::DELETE_ON_ACK) == Some(true);
+    let waited_ms = deletes_on_ack.then(|| config.default_retention_ms(broker.retention_ms));
+    retention_ms(config, broker).into_iter().chain(waited_ms).min()
+}
+
 /// All keys with their effective values. No limit is told as an empty value.
 pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
     let or = |v: Option<u64>, default: u64| v.unwrap_or(default).to_string();

@@ -148,7 +148,7 @@ impl Groups {
     fn horizon_age(&self, id: PartitionId) -> Duration {
         let table = self.metadata.mirror().table();
         let config = table.topic(id.topic).map(|t| &t.config).filter(|c| c.retention_bytes.is_none());
-        let kept_ms = config.and_then(|c| crate::topic_config::retention_ms(c, self.node.config()));
+        let kept_ms = config.and_then(|c| crate::topic_config::unread_retention_ms(c, self.node.config()));
         Duration::from_millis(kept_ms.unwrap_or(0) / 100).min(MAX_HORIZON_AGE)
     }
 
@@ -175,7 +175,7 @@ impl Groups {
         let table = self.metadata.mirror().table();
         table.topic(id.topic).is_some_and(|topic| {
             let age_ms = self.node.now_ms().saturating_sub(topic.created_ms).max(0).unsigned_abs();
-            let kept_ms = crate::topic_config::retention_ms(&topic.config, self.node.config());
+            let kept_ms = crate::topic_config::unread_retention_ms(&topic.config, self.node.config());
             topic.config.retention_bytes.is_some() || kept_ms.is_some_and(|ms| age_ms >= ms / 2)
         })
     }

@@ -1,7 +1,7 @@
 //! Which records retention deletes next, so that their readers can be warned.
 
 use futures::future::BoxFuture;
-use tidemill_types::Offset;
+use tidemill_types::{Offset, TopicConfig, protection::DELETE_ON_ACK};
 
 use super::{Retention, closed_ledgers, pieces_of};
 use crate::{
@@ -25,6 +25,14 @@ impl PartitionLog {
 impl Retention<'_> {
     async fn horizon(&self) -> Result<Offset, FetchError> {
         let (ctx, topic, log_start) = (&self.owner.ctx, self.appender.config(), self.chain.log_start());
+        let mut topic = TopicConfig::clone(&topic);
+        // Acknowledgements wait for a group only as long as the default retention.
+        if topic.settings.parse(DELETE_ON_ACK) == Some(true) {
+            let by_default = TopicConfig { retention_ms: None, ..topic.clone() };
+            if ctx.retention_ms(&by_default) < ctx.retention_ms(&topic) {
+                topic = by_default;
+            }
+        }
         let rule = ctx.retention_rule(&topic);
         let margin_ms = ctx.retention_ms(&topic).unwrap_or(0) / i64::from(MARGIN_DIVISOR);
         let rule = Rule {
