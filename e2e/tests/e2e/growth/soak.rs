@@ -28,7 +28,7 @@ const ROUND: Duration = Duration::from_secs(4);
 const MIN_POOL_KIB: u64 = 32 << 10;
 const MEMBERS: [&str; 4] = ["meta-0", "bookie-0", "broker-0", "broker-1"];
 /// Everything that takes minutes or days by default takes seconds. The frequent ticks fill the quorum's history.
-const SETTINGS: [&str; 15] = [
+const SETTINGS: [&str; 14] = [
     "meta.tick-ms=40",
     "meta.snapshot-every=2000",
     "bookie.gc-pass-ms=2s",

@@ -28,9 +28,7 @@ use super::{
 };
 use crate::{
     group::retention::expires_by_default,
-    manifest::plan::{
-        adoption, finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps,
-    },
+    manifest::plan::{finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps},
     queue::losses,
 };
 
