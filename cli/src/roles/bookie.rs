@@ -74,7 +74,7 @@ impl Role for Bookie {
         ),
         (
             "erasure-time-ms",
-            "Time within which deleted records are erased; give all bookies and brokers the same value, or 0 for none [default: 30d]",
+            "Time within which deleted records are erased; give all bookies and brokers the same value, or 0 for none",
         ),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];

@@ -103,7 +103,7 @@ impl Role for Broker {
         ("idle-close-ms", "How long a ledger stays open without writes"),
         (
             "erasure-time-ms",
-            "Time within which deleted records are erased; give all bookies and brokers the same value, or 0 for none [default: 30d]",
+            "Time within which deleted records are erased; give all bookies and brokers the same value, or 0 for none",
         ),
         (
             "time-settle-ms",
