@@ -1,4 +1,4 @@
-"""Turns each order `PAYER PAYEE CENTS` into a debit and a credit, exactly once. Usage: transfer.py SERVER ID"""
+"""Turns each order `PAYER PAYEE CENTS` into a debit and a credit, exactly once. Usage: transfer.py SERVER"""
 
 import sys
 
@@ -10,17 +10,16 @@ def split(order: tidemill.Record) -> list[tidemill.Output]:
     return [tidemill.Output("debits", cents, key=payer), tidemill.Output("credits", cents, key=payee)]
 
 
-def transfer(client: tidemill.Client, name: str) -> None:
-    client.transform("bank-orders", group="transfers", transactional_id=name, instance=name, handler=split)
+def transfer(client: tidemill.Client) -> None:
+    client.transform("bank-orders", group="transfers", handler=split)
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 2:
         raise SystemExit(__doc__)
-    server, name = sys.argv[1:]
-    with tidemill.connect(server) as client:
+    with tidemill.connect(sys.argv[1]) as client:
         client.stop_on_signals()
-        transfer(client, name)
+        transfer(client)
 
 
 if __name__ == "__main__":

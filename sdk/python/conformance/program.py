@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
@@ -76,25 +76,43 @@ def for_each_line(action: Callable[[str], None], unblock: Callable[[], None] = l
 
 
 def publish(client: tidemill.Client, arguments: Arguments) -> None:
-    def report(number: int, future: Future[tidemill.Published]) -> None:
-        try:
-            published = future.result()
-            emit("result", id=number, outcome="written", partition=published.partition, offset=published.offset)
-        except tidemill.Error as error:
-            outcome = "unknown" if error.outcome_unknown else "not_written"
-            emit("result", id=number, outcome=outcome, **error_fields(error))
+    def report(number: int, result: tidemill.Published | BaseException) -> None:
+        if isinstance(result, tidemill.Published):
+            emit("result", id=number, outcome="written", partition=result.partition, offset=result.offset)
+        else:
+            assert isinstance(result, tidemill.Error)
+            outcome = "unknown" if result.outcome_unknown else "not_written"
+            emit("result", id=number, outcome=outcome, **error_fields(result))
+
+    def report_future(number: int, future: Future[tidemill.Published]) -> None:
+        error = future.exception()
+        report(number, future.result() if error is None else error)
 
     def write(line: str) -> None:
         record, trace = json.loads(line), arguments.get("traceparent")
         key = None if record.get("key") is None else record["key"].encode()
         value[:] = record["value"].encode().ljust(record.get("size") or 0)
+        if arguments.get("atomic"):
+            headers = {"traceparent": trace} if trace else {}
+            together[record["id"]] = tidemill.Output(arguments["topic"], bytes(value), key, headers)
+            return
         if "queue" in arguments:
             future = client.send_async(arguments["queue"], value, key=key, traceparent=trace)
         else:
-            partition = arguments.get("partition")
-            future = client.publish_async(arguments["topic"], value, key=key, traceparent=trace, partition=partition)
+            options = given(arguments, "partition") | given(record, "idempotency_key")
+            future = client.publish_async(arguments["topic"], value, key=key, traceparent=trace, **options)
         value[:] = b"#" * len(value)
-        future.add_done_callback(partial(report, record["id"]))
+        if not arguments.get("unobserved"):
+            future.add_done_callback(partial(report_future, record["id"]))
+
+    def write_together() -> None:
+        results: list[tidemill.Published | tidemill.Error]
+        try:
+            results = [*client.publish_atomic(together.values(), partition=arguments.get("partition"))]
+        except tidemill.Error as error:
+            results = [error] * len(together)
+        for number, result in zip(together, results, strict=True):
+            report(number, result)
 
     def flood() -> None:
         body = bytes(1 << 20)
@@ -102,23 +120,30 @@ def publish(client: tidemill.Client, arguments: Arguments) -> None:
         with suppress(RuntimeError):
             while not closing.is_set():
                 future = client.send_async(arguments["flood_queue"], body)
+                # Closing must not fail only because the full queue has refused some of these.
+                future.add_done_callback(lambda _: None)
                 if not (closing.is_set() and future.done()):
                     emit("flooded")
 
     def close() -> None:
         closing.set()
         try:
-            client.close(timeout=arguments["close_timeout_ms"] / 1000)
+            client.close(timeout=duration(arguments, "close_timeout_ms"))
         except tidemill.Error as error:
             print(f"closing failed: {error}", file=sys.stderr)
             failed.set()
 
     value, closing, failed = bytearray(), threading.Event(), threading.Event()
+    together: dict[int, tidemill.Output] = {}
     flooder = threading.Thread(target=flood, daemon=True)
     if "flood_queue" in arguments:
         flooder.start()
     for_each_line(write, close if "close_timeout_ms" in arguments else closing.set)
-    if "close_timeout_ms" in arguments:
+    if together:
+        write_together()
+    if arguments.get("unobserved"):
+        close()
+    if "close_timeout_ms" in arguments or arguments.get("unobserved"):
         if flooder.is_alive():
             flooder.join()
         emit("closed", ok=not failed.is_set())
@@ -127,6 +152,10 @@ def publish(client: tidemill.Client, arguments: Arguments) -> None:
 def given(arguments: Arguments, *names: str) -> dict[str, Any]:
     """Return the arguments that set the options of the same names."""
     return {name: arguments[name] for name in names if arguments.get(name) is not None}
+
+
+def duration(arguments: Arguments, name: str) -> timedelta | None:
+    return None if arguments.get(name) is None else timedelta(milliseconds=arguments[name])
 
 
 def failure(arguments: Arguments) -> Exception:
@@ -148,6 +177,32 @@ def report_gap(gap: tidemill.Gap) -> None:
     emit("gap", topic=gap.topic, partition=gap.partition)
 
 
+def fail_if_told(arguments: Arguments, fails: Callable[[str], bool], described: list[dict[str, Any]]) -> None:
+    if any(fields["value"] == arguments.get("crash_value") for fields in described):
+        os._exit(42)
+    if arguments.get("fail_file") and os.path.exists(arguments["fail_file"]):
+        emit("failed", **described[0])
+        raise ValueError("the database is down")
+    if bad := next((fields for fields in described if fails(fields["value"])), None):
+        emit("failed", **bad)
+        raise failure(arguments)
+
+
+def member_options(arguments: Arguments, *, report_callback: bool) -> dict[str, Any]:
+    """Return the options that a consumer and a transformation share."""
+
+    def on_failure(error: Exception, record: tidemill.Record, attempt: int) -> tidemill.Action:
+        if report_callback:
+            emit("callback", offset=record.offset, attempt=attempt, message=str(error))
+        return tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
+
+    options = given(arguments, "concurrency", "dead_letter_topic", "max_attempts", "name", "instance")
+    options |= given(arguments, "cancel_on_loss", "wait_for_creation")
+    if arguments.get("skip") or arguments.get("retry"):
+        options["on_failure"] = on_failure
+    return options | {"on_gap": report_gap, "give_up_after": duration(arguments, "give_up_after_ms")}
+
+
 def consume(client: tidemill.Client, arguments: Arguments) -> None:
     fails, group, has_lists = failures(arguments), arguments["group"], "batch_size" in arguments
     running: set[int] = set()
@@ -164,7 +219,7 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
                 return False
         return pause > 0 and records[0].cancelled.wait(pause / 1000)
 
-    def handle(records: list[tidemill.Record]) -> None:
+    def handle(records: list[tidemill.Record]) -> list[Future[tidemill.Published]]:
         running.add(threading.get_ident())
         try:
             if arguments.get("report_starts"):
@@ -172,21 +227,22 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
             described = [place(record) | value_fields(record) for record in records]
             values = [fields["value"] for fields in described]
             if sleep(records, values):
-                return emit("cancelled", **place(records[0]))
-            if arguments.get("crash_value") in values:
-                os._exit(42)
-            if arguments.get("fail_file") and os.path.exists(arguments["fail_file"]):
-                emit("failed", **described[0])
-                raise ValueError("the database is down")
-            if bad := next((fields for fields in described if fails(fields["value"])), None):
-                emit("failed", **bad)
-                raise failure(arguments)
+                emit("cancelled", **place(records[0]))
+                return []
+            fail_if_told(arguments, fails, described)
             if has_lists:
                 emit("batch", **place(records[0]), count=len(records))
             for fields in described:
                 emit("handled", **fields)
+            target = arguments.get("forward_to")
+            return [client.publish_async(target, record.value, key=record.key) for record in records] if target else []
         finally:
             running.remove(threading.get_ident())
+
+    def choose_start(topic: str, partition: int, offset: int) -> int | None:
+        emit("assigned", topic=topic, partition=partition, offset=offset)
+        starts: list[int | None] = arguments["starts"]
+        return starts[partition] if partition < len(starts) else None
 
     def obey(line: str) -> None:
         command = json.loads(line)
@@ -199,15 +255,10 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
     if arguments.get("commands"):
         threading.Thread(target=for_each_line, args=[obey], daemon=True).start()
     topics = re.compile(arguments["pattern"]) if arguments.get("pattern") else arguments["topics"]
-    options = given(arguments, "concurrency", "batch_size", "dead_letter_topic", "max_attempts", "name", "instance")
-    options |= given(arguments, "at_most_once", "cancel_on_loss", "wait_for_creation")
-    if arguments.get("skip") or arguments.get("retry"):
-        options["on_failure"] = lambda *_: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY
-    options["on_gap"] = report_gap
-    if "batch_wait_ms" in arguments:
-        options["batch_wait"] = arguments["batch_wait_ms"] / 1000
-    if arguments.get("give_up_after_ms") is not None:
-        options["give_up_after"] = arguments["give_up_after_ms"] / 1000
+    options = member_options(arguments, report_callback=False) | given(arguments, "batch_size", "at_most_once")
+    options["batch_wait"] = duration(arguments, "batch_wait_ms")
+    if arguments.get("starts") is not None:
+        options["on_assigned"] = choose_start
     if has_lists:
         client.consume_batches(topics, group=group, handler=handle, **options)
     else:
@@ -220,6 +271,10 @@ def read(client: tidemill.Client, arguments: Arguments) -> None:
         options["start"] = datetime.fromtimestamp(arguments["since_ms"] / 1000, UTC)
     elif arguments.get("latest"):
         options["start"] = "latest"
+    if arguments.get("until_ms") is not None:
+        options["until_time"] = datetime.fromtimestamp(arguments["until_ms"] / 1000, UTC)
+    if arguments.get("report_caught_up"):
+        options["on_caught_up"] = lambda: emit("caught_up")
     records = client.read(arguments["topic"], on_gap=report_gap, **options)
     for record in itertools.islice(records, arguments.get("limit")):
         headers = [(name, None if raw is None else raw.decode(errors="replace")) for name, raw in record.headers]
@@ -247,13 +302,19 @@ def work(client: tidemill.Client, arguments: Arguments) -> None:
 
 
 def transform(client: tidemill.Client, arguments: Arguments) -> None:
-    client.transform(
-        arguments["from"],
-        group=arguments["group"],
-        transactional_id=arguments["transactional_id"],
-        handler=lambda record: [tidemill.Output(arguments["to"], record.value, record.key)],
-        **given(arguments, "instance", "wait_for_creation"),
-    )
+    fails = failures(arguments)
+
+    def copy(record: tidemill.Record) -> list[tidemill.Output]:
+        fields, value = place(record) | value_fields(record), record.value
+        if pause := arguments.get("handler_ms"):
+            time.sleep(pause / 1000)
+        fail_if_told(arguments, fails, [fields])
+        if fields["value"] == arguments.get("grow_value"):
+            value = (value or b"").ljust(arguments["grow_size"])
+        return [tidemill.Output(arguments["to"], value, record.key)]
+
+    options = member_options(arguments, report_callback=True) | given(arguments, "transactional_id")
+    client.transform(arguments["from"], group=arguments["group"], handler=copy, **options)
 
 
 def create(client: tidemill.Client, arguments: Arguments) -> None:

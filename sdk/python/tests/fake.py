@@ -15,9 +15,9 @@ from google.rpc import error_details_pb2, status_pb2
 from support import TIMEOUT
 
 import tidemill
-from tidemill.v1 import messages_pb2, queues_pb2, transactions_pb2
+from tidemill.v1 import messages_pb2, queues_pb2
 
-MODULES = messages_pb2, queues_pb2, transactions_pb2
+MODULES = messages_pb2, queues_pb2
 SERVICES = [service for module in MODULES for service in module.DESCRIPTOR.services_by_name.values()]
 METHODS = {method.name: method for service in SERVICES for method in service.methods}
 PLAIN = dict.fromkeys(["ca_file", "token_file", "cert_file", "key_file"], "")
@@ -185,7 +185,7 @@ def assigned(*numbers, **fields):
 
 
 def accept(stream, *numbers, **fields):
-    first = {"resumable": True, "gives_up": True, "resume_token": b"token", "confirmed": True}
+    first = {"resumable": True, "gives_up": True, "supports_modes": True, "resume_token": b"token", "confirmed": True}
     stream.send(**first | {"assigned": assigned(*numbers, grant=b"grant")} | fields)
 
 

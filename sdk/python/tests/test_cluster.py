@@ -1,10 +1,12 @@
 """Both forms of the client against a real cluster with TLS and a token. The conformance suite covers faults."""
 
 import asyncio
+import os
 import re
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 from support import TIMEOUT, shared_cluster, until
 
@@ -52,7 +54,7 @@ class BlockingTest(unittest.TestCase):
         self.client.create_topic("compacted", config={"cleanup.policy": "compact"})
         keys = [b"a", b"b", None, b"c", b""]
         futures = [self.client.publish_async("compacted", b"value", key=key) for key in keys]
-        self.client.flush()
+        self.assertRaisesRegex(tidemill.Error, "1 write has failed", self.client.flush)
         self.assertTrue(all(future.done() for future in futures))
         error = futures.pop(2).exception()
         self.assertEqual((error.code, error.retryable, error.outcome_unknown), ("KEY_REQUIRED", False, False))
@@ -73,6 +75,47 @@ class BlockingTest(unittest.TestCase):
 
         self.client.consume("buffers", group="buffers-g", handler=keep)
         self.assertEqual(seen, [(b"old", b"ld", b"old")] * 2)
+
+    def test_text_and_timedelta_are_accepted(self):
+        minute, seen = timedelta(minutes=1), []
+        options = {"delivery_timeout": minute, "close_timeout": minute, **cluster.options}
+        with tidemill.connect(cluster.server, **options) as client:
+            client.create_queue("text", give_up_after=minute)
+            client.send("text", "é", key="k", headers={"h": "v"}, delay=timedelta(0), ttl=60 * minute)
+
+            def handle(message):
+                seen.append((message.body, message.key, message.header("h")))
+                if len(seen) == 1:
+                    raise tidemill.Retry(delay=timedelta(0))
+                client.stop()
+
+            client.work("text", handler=handle, lease=minute)
+        self.assertEqual(seen, [("é".encode(), b"k", b"v")] * 2)
+
+    def test_a_transformation_gives_up_rejected_records_and_refused_outputs(self):
+        self.client.create_topic("raw", partitions=2)
+        self.client.create_topic("cooked", config={"max.message.bytes": "10000"})
+        self.client.create_topic("raw-dead")
+        for value in ("a", "reject", "b", "grow", "c"):
+            self.client.publish("raw", value, key="k")
+
+        def cook(record):
+            if record.value == b"reject":
+                raise tidemill.Reject("no")
+            last = os.urandom(20_000) if record.value == b"grow" else record.value.upper()
+            return [tidemill.Output("cooked", record.value), tidemill.Output("cooked", last)]
+
+        with ThreadPoolExecutor() as threads:
+            options = {"dead_letter_topic": "raw-dead", "max_attempts": 2, "stop": (stop := tidemill.Stop())}
+            running = threads.submit(self.client.transform, "raw", group="cook", handler=cook, **options)
+            try:
+                until(lambda: running.done() or self.client.counters().published >= 11)
+            finally:
+                stop.set()
+            running.result()
+        self.assertEqual(b"".join(record.value for record in self.client.read("cooked", until_end=True)), b"aAbBcC")
+        letters = [record.value for record in self.client.read("raw-dead", until_end=True)]
+        self.assertEqual((letters, self.client.counters().dead_letters), ([b"reject", b"grow"], 2))
 
     def test_threads_share_a_client(self):
         self.client.create_topic("shared")

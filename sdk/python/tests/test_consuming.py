@@ -163,18 +163,6 @@ class ConsumingTest(ConsumerTest):
         self.assertEqual(self.consumer.exception(TIMEOUT).code, "FENCED_MEMBER")
         self.assertEqual(self.client.counters().reconnects, 0)
 
-    def test_only_a_replaced_instance_stops_a_transformation(self):
-        for instance in ("pod-0", ""):
-            options = {"group": "g", "transactional_id": "x", "instance": instance}
-            running = self.threads.submit(self.client.transform, "t", handler=print, **options)
-            self.broker.next("InitTransactions").reply()
-            self.broker.next("Consume").fail("FAILED_PRECONDITION", "FENCED_MEMBER")
-            self.broker.next("AbortTransaction").reply()
-            if not instance:
-                self.broker.next("Consume").fail("PERMISSION_DENIED", "PERMISSION_DENIED")
-                self.broker.next("AbortTransaction").reply()
-            self.assertEqual(running.exception(TIMEOUT).code, "FENCED_MEMBER" if instance else "PERMISSION_DENIED")
-
     def test_an_interruption_commits_the_earlier_records(self):
         def serve():
             stream = self.broker.next("ConsumeStream")
@@ -257,8 +245,8 @@ class ConsumingTest(ConsumerTest):
         self.assertRaisesRegex(ValueError, "invalid partition -1", self.client.pause, "g", "t", -1)
         with self.assertRaisesRegex(TypeError, r"consume\(\) has no option 'on_error'"):
             consume("t", group="g", handler=print, on_error=print)
-        with self.assertRaisesRegex(TypeError, r"transform\(\) has no option 'concurrency'"):
-            self.client.transform("t", group="g", transactional_id="x", handler=print, concurrency=2)
+        with self.assertRaisesRegex(TypeError, r"transform\(\) has no option 'at_most_once'"):
+            self.client.transform("t", group="g", handler=print, at_most_once=True)
 
     def test_help_describes_own_and_inherited_options(self) -> None:
         for name in tidemill.BatchOptions.__annotations__:

@@ -1,4 +1,4 @@
-"""Settings, errors and positions, which need no cluster."""
+"""Settings and errors, which need no cluster."""
 
 import pickle
 import tempfile
@@ -8,12 +8,10 @@ from pathlib import Path
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 
-from tidemill import Error, Stop
+from tidemill import Error
 from tidemill._credentials import _GRPC_ROOTS, Credentials
 from tidemill._lease import fallback_delay_ms
 from tidemill._settings import resolve
-from tidemill._stream import Batch
-from tidemill.v1.messages_pb2 import ConsumeResponse
 
 
 class SettingsTest(unittest.TestCase):
@@ -109,15 +107,3 @@ class DelayTest(unittest.TestCase):
     def test_the_fallback_doubles_up_to_its_limit(self):
         delays = [fallback_delay_ms(deliveries) for deliveries in (1, 2, 9, 10, 4_000_000_000)]
         self.assertEqual(delays, [100, 200, 25_600, 30_000, 30_000])
-
-
-class BatchTest(unittest.TestCase):
-    def test_the_running_record_is_still_pending(self):
-        places = [(0, 5), (1, 7), (0, 6), (1, 9)]
-        batch = Batch(ConsumeResponse(records=[{"topic": "t", "partition": p, "offset": o} for p, o in places]))
-        ended = Stop()
-        records = batch.remaining(ended)
-        self.assertEqual([next(records).offset, next(records).offset], [5, 7])
-        self.assertEqual(batch.current().offset, 7)
-        ended.set()
-        self.assertEqual((list(records), batch.handled), ([], 2))

@@ -143,7 +143,7 @@ class PublishingTest(FakeTest):
                 write(call, 1)
             call = self.broker.next("PublishBatch")
         write(call, 2)
-        self.client.flush()
+        self.assertRaisesRegex(tidemill.Error, "KEY_REQUIRED", self.client.flush)
         self.assertEqual([future.exception() is None and future.result().offset for future in futures], [1, False, 2])
 
     def test_the_last_sequence_waits_for_its_response(self):

@@ -56,7 +56,7 @@ def raising(errors: list[BaseException]) -> Callable[..., list[tidemill.Output]]
 
 
 class BlockingTest(FakeTest):
-    consumers: tuple[dict[str, Any], ...] = ({}, {"concurrency": 2}, {"cancel_on_loss": True})
+    consumers: tuple[dict[str, Any], ...] = ({}, {"concurrency": 2}, {"cancel_on_loss": True}, {"method": "transform"})
 
     def run_client(self, method: str, **options: Any) -> BaseException | None:
         """Return what the caller sees."""
@@ -71,16 +71,10 @@ class BlockingTest(FakeTest):
         self.addCleanup(self.stop.set)
         return self.threads.submit(self.run_client, method, stop=self.stop, **options)
 
-    def consume(self, count: int, **options: Any) -> tuple[Running, Call]:
-        running, stream = self.start("consume", group="g", **options), self.broker.next("ConsumeStream")
+    def consume(self, count: int, method: str = "consume", **options: Any) -> tuple[Running, Call]:
+        running, stream = self.start(method, group="g", **options), self.broker.next("ConsumeStream")
         accept(stream, 1, deliveries=[delivery(1, 0, *[b"v"] * count)])
         return running, stream
-
-    def transform(self, count: int, **options: Any) -> Running:
-        running = self.start("transform", group="g", transactional_id="x", **options)
-        self.broker.next("InitTransactions").reply()
-        self.broker.next("Consume").send(records=[{"topic": "t", "offset": at} for at in range(count)], token=b"token")
-        return running
 
     def work(self, count: int, handler: Callable[..., object]) -> Running:
         running = self.start("work", handler=handler, prefetch=count - 1)
@@ -114,15 +108,6 @@ class BlockingTest(FakeTest):
             self.assertIsNone(self.end(running, stream)[1])
             self.assert_reported(seen, errors)
 
-    def test_each_failure_of_a_transformation_belongs_to_its_record(self) -> None:
-        errors, (seen, skip) = failures(), self.skipping()
-        running = self.transform(len(errors) + 1, handler=raising(errors), on_failure=skip)
-        commit = self.broker.next("CommitTransaction")
-        self.stop.set()
-        commit.reply()
-        self.assertIsNone(running.result(TIMEOUT))
-        self.assert_reported(seen, errors)
-
     def test_each_failure_of_a_worker_releases_its_message(self) -> None:
         running, texts = self.work(len(errors := failures()) + 1, raising(errors)), {}
         for _ in errors:
@@ -153,8 +138,6 @@ class BlockingTest(FakeTest):
             running, stream = self.consume(0, handler=raising([]), **{name: raising([error])})
             stream.send(**response)
             self.assert_reported([self.end(running, stream)[1]], [error])
-        running = self.transform(1, handler=raising([ValueError()]), on_failure=raising([error]))
-        self.assert_reported([running.result(TIMEOUT)], [error])
 
     def test_a_signal_to_exit_stops_a_consumer_or_transformation(self) -> None:
         for error in exits():
@@ -163,7 +146,6 @@ class BlockingTest(FakeTest):
                 progress, raised = self.end(*self.consume(2, handler=raising([error]), on_failure=skip, **options))
                 self.assertIs(raised, error)
                 self.assertEqual(progress, {})
-            self.assertIs(self.transform(1, handler=raising([error]), on_failure=skip).result(TIMEOUT), error)
             self.assertEqual(seen, [])
 
     def test_a_signal_to_exit_or_a_panic_stops_a_worker_and_returns_its_messages(self) -> None:
@@ -207,15 +189,11 @@ class AsyncioTest(BlockingTest):
             return []
 
         seen, skip = self.skipping()
-        running, stream = self.consume(2, handler=handle, on_failure=skip)
-        stream.update(1, processed=2)
-        self.stop.set()
-        self.assertIsNone(self.end(running, stream)[1])
-        running = self.transform(2, handler=handle, on_failure=skip)
-        commit = self.broker.next("CommitTransaction")
-        self.stop.set()
-        commit.reply()
-        self.assertIsNone(running.result(TIMEOUT))
+        for method in ("consume", "transform"):
+            running, stream = self.consume(2, method, handler=handle, on_failure=skip)
+            stream.update(1, processed=2)
+            self.stop.set()
+            self.assertIsNone(self.end(running, stream)[1])
         self.assertEqual([type(error.__cause__) for error in seen], [asyncio.CancelledError] * 2)
 
     def test_a_cancellation_of_the_consumer_is_no_failure_whatever_the_handler_makes_of_it(self) -> None:

@@ -4,14 +4,14 @@ import asyncio
 import unittest
 from functools import partial
 
-from opentelemetry import trace
+from opentelemetry import baggage, context, trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from support import TIMEOUT, run, shared_cluster
 
 import tidemill
-from tidemill.opentelemetry import trace_batches, trace_jobs, trace_records, traceparent
+from tidemill.opentelemetry import trace_batches, trace_jobs, trace_records, trace_transform, trace_writes, traceparent
 
 exporter, tracer = InMemorySpanExporter(), trace.get_tracer("test")
 
@@ -75,6 +75,40 @@ class TracingTest(unittest.TestCase):
         asyncio.run(asyncio.wait_for(main(), TIMEOUT))
         self.check_chain("awaited")
         self.assertEqual([event.name for event in exporter.get_finished_spans()[-1].events], ["worked"])
+
+    def test_spans_of_writes_and_transformations_carry_the_baggage(self):
+        def transform(record):
+            seen.append(baggage.get_baggage("tenant"))
+            stop.set()
+            yield tidemill.Output("spans-out", record.value)
+
+        seen, stop = [], tidemill.Stop()
+        with tidemill.connect(**self.options, tracing=trace_writes) as client:
+            client.create_topic("spans")
+            client.create_topic("spans-out")
+            token = context.attach(baggage.set_baggage("tenant", "a"))
+            client.publish("spans", "a")
+            context.detach(token)
+            client.flush()
+            client.transform("spans", group="spans-g", handler=trace_transform(transform), stop=stop)
+            [output] = client.read("spans-out", until_end=True)
+        send, process = exporter.get_finished_spans()
+        self.assertEqual((send.name, send.kind, process.name), ("send spans", trace.SpanKind.PRODUCER, "process spans"))
+        self.assertEqual((process.parent.span_id, seen), (send.context.span_id, ["a"]))
+        self.assertIn(f"{process.context.span_id:016x}", output.traceparent)
+        self.assertEqual(output.header("baggage"), b"tenant=a")
+
+    def test_a_span_records_a_failed_write_without_observing_it(self):
+        async def main():
+            async with tidemill.aio.connect(**self.options, tracing=trace_writes) as client:
+                await client.publish_async("untraceable", "a")
+
+        client = tidemill.connect(**self.options, tracing=trace_writes)
+        client.publish_async("untraceable", "a")
+        self.assertRaisesRegex(tidemill.Error, "1 write has failed", client.close)
+        self.assertRaisesRegex(tidemill.Error, "1 write has failed", asyncio.run, main())
+        statuses = [span.status.status_code for span in exporter.get_finished_spans()]
+        self.assertEqual(statuses, [trace.StatusCode.ERROR] * 2)
 
     def test_a_list_links_each_valid_trace_once(self):
         self.publish("linked")

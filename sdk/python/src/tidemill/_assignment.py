@@ -4,9 +4,11 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from copy import copy
 from functools import partial
 from itertools import chain, islice
 
+from ._outputs import Outputs
 from ._records import Gap, Row, decode_gap, decode_row, to_record
 from ._retry import Attempts
 from ._stop import Stop, wait_for_event
@@ -26,6 +28,7 @@ class _Delivery:
         self._batches = [(own.base_offset, own.batch) for own in raw.batches]
         self._records = pb.RecordList(records=raw.records).records if raw.records else ()
         self._originals = {own.position: (own.timestamp_ms, own.offset) for own in raw.redriven}
+        self.letter = copy(raw.pending_letter) if raw.HasField("pending_letter") else None
 
     def rows(self, place: str, processed: int) -> Iterator[Row]:
         start, end = max(self.offset, processed), self.next_offset
@@ -44,13 +47,15 @@ class _Delivery:
 class Assignment:
     """It belongs to an event loop. While it is `running`, a handler's thread may advance `rows` and its progress."""
 
-    def __init__(self, raw: pb.PartitionAssignment, changed: Callable[[Assignment, bool], None]) -> None:
+    def __init__(
+        self, raw: pb.PartitionAssignment, changed: Callable[[Assignment, bool], None], *, transforms: bool, seeks: bool
+    ) -> None:
         """`changed` asks for an update to be sent: at once, or else soon."""
         self.id, self.topic, self.partition = raw.id, raw.topic, raw.partition
         self.record = partial(to_record, raw.topic, raw.partition)
         """Returns a new Record for a row."""
         self.until = raw.end if raw.HasField("end") else None
-        self.processed = self._first = self._reported = self._received = self._committed = raw.offset
+        self.processed = self._first = self._reported = self.received = self._committed = raw.offset
         self.rows: deque[Row] = deque()
         """The decoded records that are not processed yet."""
         self.halted = Stop()
@@ -73,6 +78,13 @@ class Assignment:
         """The end of the last gap that the application knows."""
         self.given_up_until = 0
         """The position after the last record that the broker has made a dead letter."""
+        self.outputs = Outputs() if transforms else None
+        self.refused = copy(raw.refused) if raw.HasField("refused") else None
+        """The record whose next call fails, because the broker has refused one of its outputs."""
+        self.needs_start = seeks
+        """Whether the application has yet to choose where it starts."""
+        self._seeking = self._seek_due = False
+        """Whether no delivery has followed the seek yet, and whether this stream has yet to send it."""
         self._changed, self._grant = changed, raw.grant
         self._queued: deque[_Delivery] = deque()
         self._opened: deque[tuple[int, float]] = deque()
@@ -89,14 +101,15 @@ class Assignment:
 
     def receive(self, delivery: pb.PartitionDelivery) -> None:
         """Queue a delivery, unless the broker sent it before it knew of the last pause or back-off."""
-        self._received = max(self._received, delivery.next_offset)
+        self.received = max(self.received, delivery.next_offset)
         if delivery.rewinds >= self._rewinds and not self.over.is_set():
             self.isolated = delivery.isolated
+            self._seeking = False
             self._queued.append(_Delivery(self.topic, self.partition, delivery))
 
     def has_work(self) -> bool:
         """Return whether there is something to decode or to handle."""
-        return bool(self._queued or self._decoding or (self.rows and not self.filling))
+        return bool(self.needs_start or self._queued or self._decoding or (self.rows and not self.filling))
 
     def decode(self, count: int, *, across_deliveries: bool = False) -> Gap | None:
         """Fill `rows` up to `count`. It stops at a new gap and returns that, until `gaps_until` covers it."""
@@ -107,6 +120,8 @@ class Assignment:
                 if (gap := self._queued[0].gap) and gap.end > self.gaps_until:
                     return gap._replace(start=max(gap.start, self.gaps_until))
                 delivery = self._queued.popleft()
+                if delivery.letter is not None and delivery.letter.offset >= self.processed:
+                    self.give_up(delivery.letter)
                 self._opened.append((delivery.next_offset, delivery.arrived))
                 self._decoding = delivery.rows(str(self), self.processed)
             self.rows.extend(islice(self._decoding, missing))
@@ -125,6 +140,21 @@ class Assignment:
         while rows and rows[0][0] < offset:
             rows.popleft()
         self.processed = max(self.processed, offset)
+
+    def give_up(self, letter: pb.GivenUpInput) -> None:
+        """Pass a transformation's first unprocessed record, which the same transaction makes a dead letter."""
+        assert self.outputs
+        self.outputs.add_letter(letter)
+        self.advance(letter.offset + 1)
+
+    def seek(self, position: int) -> None:
+        """Start at another position. No record may have been handled."""
+        self._drop()
+        self.processed = self._first = self._reported = self.received = position
+        self._committed = min(self._committed, position)
+        self._rewinds += 1
+        self._seeking = self._seek_due = True
+        self._changed(self, True)
 
     def settle(self, *, at_once: bool = False) -> None:
         """Pass the offsets that have no records, and have the progress reported."""
@@ -183,11 +213,16 @@ class Assignment:
     def updates(self) -> list[pb.PartitionUpdate]:
         """Return what has changed since the last call."""
         processed = self.processed
+        earlier = [pb.PartitionUpdate(assignment=self.id, seek=self._first)] if self._seek_due else []
+        self._seek_due = False
         if processed == self._reported and not (self._failures or self._actions or self._failed):
-            return []
-        actions = self._actions or [pb.PARTITION_ACTION_UNSPECIFIED]
-        updates = [pb.PartitionUpdate(assignment=self.id, action=action) for action in actions]
-        first = updates[0]
+            return earlier
+        parts = self.outputs.take(processed) if self.outputs else []
+        first = parts.pop() if parts else pb.PartitionUpdate()
+        first.action, *actions = self._actions or [pb.PARTITION_ACTION_UNSPECIFIED]
+        updates = [*earlier, *parts, first, *(pb.PartitionUpdate(action=action) for action in actions)]
+        for update in updates:
+            update.assignment = self.id
         if processed > self._first:
             first.processed = processed
         if self._failures:
@@ -198,9 +233,12 @@ class Assignment:
         return updates
 
     def presented(self) -> pb.ResumedAssignment:
-        """Return what a new stream needs to continue it."""
+        """Return what a new stream needs to continue it. Outputs that the progress covers must never be sent."""
+        processed = self.processed
+        if self.outputs:
+            self.outputs.take(processed)
         return pb.ResumedAssignment(
-            id=self.id, grant=self._grant, processed=self.processed, received=self._received, revoked=self.revoked
+            id=self.id, grant=self._grant, processed=processed, received=self.received, revoked=self.revoked
         )
 
     def interrupt(self) -> None:
@@ -210,7 +248,9 @@ class Assignment:
     def resume(self, changed: Callable[[Assignment, bool], None]) -> None:
         """Continue on a new stream, which knows of no pause, back-off or release."""
         self._changed, self._reported = changed, self._committed
-        self._rewinds, self._held = 0, pb.PARTITION_ACTION_RESUME
+        # The earlier stream may have ended before the broker got the seek.
+        self._seek_due = self._seeking
+        self._rewinds, self._held = int(self._seeking), pb.PARTITION_ACTION_RESUME
         self._actions = [pb.PARTITION_ACTION_RELEASE] if self.over.is_set() else []
 
     def confirm(self, offset: int = -1) -> None:

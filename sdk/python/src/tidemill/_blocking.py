@@ -5,7 +5,7 @@ import signal
 from collections.abc import Callable, Generator, Iterable, Mapping
 from concurrent.futures import Future, wait
 from functools import partial
-from typing import Any, Self, Unpack
+from typing import Any, Self, Unpack, cast
 
 import grpc
 
@@ -14,7 +14,8 @@ from ._core import Core
 from ._cores import Cores
 from ._counters import Counters
 from ._dispatcher import consume
-from ._encoding import Outgoing
+from ._durations import Duration
+from ._encoding import Outgoing, Single
 from ._handling import take_handling
 from ._interruption import Interruption
 from ._options import (
@@ -37,7 +38,7 @@ from ._runtime import Runtime
 from ._signals import stop_on_signals
 from ._stop import Stop
 from ._threads import CallingThread, call_blocking, is_serving
-from ._transform import Transformer
+from ._tracing import Traced
 from ._transport.blocking import Channel
 from ._worker import Worker
 
@@ -79,6 +80,16 @@ class Client:
         """
         return _add(self._cores.get(), self._cores.encoder.record(topic, value, **options))
 
+    def publish_atomic(self, records: Iterable[Output], *, partition: int | None = None) -> list[Published]:
+        """Write records to one topic, all or none, and wait until they are durable. They can have 16 MiB in total.
+
+        It fails like `publish`, but never retries an unknown outcome, because that could write the records twice.
+        """
+        core = self._cores.get()
+        core.runtime.refuse_waiting()
+        _add(core, outgoing := self._cores.encoder.atomic(records, partition))._hidden().result()
+        return cast(Single, outgoing[0][2]).published
+
     def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable. It fails like `publish`."""
         core = self._cores.get()
@@ -90,9 +101,12 @@ class Client:
         return _add(self._cores.get(), self._cores.encoder.message(queue, body, **options))
 
     def flush(self) -> None:
-        """Wait until all earlier records and messages have their results. Only their futures raise failures."""
+        """Wait until all earlier records and messages have their results.
+
+        Raises Error if a write has failed since the last call, and the program has not asked for its result.
+        """
         core = self._cores.get()
-        core.runtime.submit(core.outbox.flush()).result()
+        core.runtime.submit(core.flush()).result()
 
     def consume(
         self, topics: Topics, *, group: str, handler: Callable[[Record], object], **options: Unpack[HandlerOptions]
@@ -103,8 +117,10 @@ class Client:
         thread, or with a `concurrency` above 1 in that many others. If it raises, it gets the same record again while
         other partitions continue, unless `on_failure` or a `dead_letter_topic` decides otherwise. Raises Error if no
         retry can help, or if the last commit fails. See `help(tidemill.HandlerOptions)` for the options.
+
+        If the handler returns a future or a list of them, as from `publish_async`, its call ends with their results.
         """
-        self._consume(topics, group, handler, dict(options), lists=False)
+        self._consume("consume", topics, group, handler, dict(options))
 
     def consume_batches(
         self, topics: Topics, *, group: str, handler: Callable[[list[Record]], object], **options: Unpack[BatchOptions]
@@ -115,13 +131,16 @@ class Client:
         becomes a dead letter. It should therefore store a list atomically or idempotently. See
         `help(tidemill.BatchOptions)` for the options.
         """
-        self._consume(topics, group, handler, dict(options), lists=True)
+        self._consume("consume_batches", topics, group, handler, dict(options))
 
-    def _consume(self, topics: Topics, group: str, handler: Handler, options: dict[str, Any], *, lists: bool) -> None:
-        core, handling = self._cores.get(), take_handling(options, lists=lists)
+    def _consume(self, method: str, topics: Topics, group: str, handler: Handler, options: dict[str, Any]) -> None:
+        core, handling = self._cores.get(), take_handling(method, options)
+        encoder = self._cores.output_encoder if method == "transform" else None
         thread, pool = _callers(core)
         caller = pool if handling.concurrency > 1 else thread
-        consumer = Consumer(core.connection, caller, topics, group, handling, self._cores.pauses(group), **options)
+        consumer = Consumer(
+            core.connection, caller, topics, group, handling, self._cores.pauses(group), encoder, **options
+        )
         work = partial(consume, consumer, _blocking(handler))
         try:
             thread.serve(partial(core.run, work, consumer.stop))
@@ -131,9 +150,10 @@ class Client:
     def read(self, topic: str, **options: Unpack[ReadOptions]) -> Generator[Record]:
         """Return a generator of a topic's records, without a group. Each partition's records are in order.
 
-        It continues after failures without repeating a record. It ends with `until_end`, `stop` or `close`, and closing
-        the generator cancels its stream. It raises Error if no retry can help. See `help(tidemill.ReadOptions)` for
-        the options.
+        It continues after failures without repeating a record. It ends with `stop` or `close`, and closing the
+        generator cancels its stream. It raises Error if no retry can help. A read with `until_end` or `until_time` is
+        complete, or it raises Error: after a stop, or after 90 seconds without progress. See
+        `help(tidemill.ReadOptions)` for the options.
         """
         check_names("read", options, ReadOptions)
         self._cores.refuse_closed()
@@ -145,21 +165,17 @@ class Client:
         topics: Topics,
         *,
         group: str,
-        transactional_id: str,
         handler: Callable[[Record], Iterable[Output]],
+        transactional_id: str | None = None,
         **options: Unpack[ConsumeOptions],
     ) -> None:
         """Like `consume`, but write what `handler` returns exactly once, in a transaction with the group's offsets.
 
-        The handler can run more than once for a record, so it should have no other effects. Each process needs its own
-        stable `transactional_id`. Raises Error with the code PRODUCER_FENCED when a newer process takes that id.
+        The handler can run more than once for a record, so it should have no other effects. An output that its topic
+        refuses for its size, key or schema is a failure of the record. `transactional_id` is only the default of
+        `name`. See `help(tidemill.ConsumeOptions)` for the options.
         """
-        check_names("transform", options, ConsumeOptions)
-        core = self._cores.get()
-        thread, _ = _callers(core)
-        consumer = Consumer(core.connection, thread, topics, group, **options)
-        transformer = Transformer(consumer, self._cores.encoder, transactional_id, _blocking(handler))
-        thread.serve(partial(core.run, transformer.run, consumer.stop))
+        self._consume("transform", topics, group, handler, {"name": transactional_id or "", **options})
 
     def work(
         self, queue: str, *, handler: Callable[[Message], object], concurrency: int = 1, **options: Unpack[WorkOptions]
@@ -173,7 +189,8 @@ class Client:
         check_names("work", options, WorkOptions)
         core = self._cores.get()
         thread, pool = _callers(core)
-        worker = Worker(core.connection, queue, partial(pool.call, _blocking(handler)), concurrency, **options)
+        call = partial(pool.each, _blocking(handler))
+        worker = Worker(core.connection, queue, lambda message: call(iter([message])), concurrency, **options)
         try:
             thread.serve(partial(core.run, worker.run, worker.stop))
         finally:
@@ -196,7 +213,7 @@ class Client:
         *,
         fifo: bool = False,
         partitions: int = 1,
-        give_up_after: float | None = None,
+        give_up_after: Duration | None = None,
         settings: Mapping[str, str] | None = None,
         keep_existing: bool = False,
     ) -> None:
@@ -255,11 +272,11 @@ class Client:
         self._cores.adopt()
         stop_on_signals(self._cores.stop_at_signal, self._cores.wants_signals, is_serving, signal.SIG_DFL)
 
-    def close(self, timeout: float | None = None) -> None:
+    def close(self, timeout: Duration | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
 
         After `timeout` seconds, or else the client's `close_timeout`, it cancels the handlers, fails the futures of
-        the remaining records, and raises Error with the code DEADLINE_EXCEEDED.
+        the remaining records, and raises Error with the code DEADLINE_EXCEEDED. Otherwise it fails as `flush` does.
         """
         core, limit = self._cores.begin_closing(timeout)
         if core:
@@ -278,6 +295,14 @@ def _callers(core: Core) -> tuple[CallingThread, Pool]:
 
 
 def _add(core: Core, outgoing: Outgoing) -> BlockingResult:
+    if isinstance(outgoing, Traced):
+        try:
+            traced = _add(core, outgoing[:])
+        except BaseException as error:
+            outgoing.end(error)
+            raise
+        traced._trace(outgoing.end)
+        return traced
     result = core.outbox.add(outgoing)
     future: BlockingResult = result.result() if type(result) is Admission else result
     return future
@@ -291,13 +316,13 @@ def _read(runtime: Runtime, reader: Reader, stop: Stop) -> Generator[Record]:
             while not pending.done():
                 wait([pending], 0.5)
             if (item := pending.result()) is None:
-                return
+                return reader.check_complete()
             if not isinstance(item, list):
-                call_blocking(reader.notify, item)
+                call_blocking(item)
                 continue
             for record in item:
                 if stop.is_set():
-                    return
+                    return reader.check_complete()
                 yield record
     finally:
         runtime.soon(reader.close)

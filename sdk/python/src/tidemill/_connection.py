@@ -14,7 +14,6 @@ from ._transport.transport import Transport
 from .v1.admin_pb2_grpc import AdminStub
 from .v1.messages_pb2_grpc import MessagesStub
 from .v1.queues_pb2_grpc import QueuesStub
-from .v1.transactions_pb2_grpc import TransactionsStub
 
 REQUEST_TIMEOUT = 30.0
 # Half of the time that Kubernetes gives a pod to stop.
@@ -28,7 +27,6 @@ class Stubs:
         self.admin = AdminStub(channel)
         self.messages = MessagesStub(channel)
         self.queues = QueuesStub(channel)
-        self.transactions = TransactionsStub(channel)
 
 
 class Connection:

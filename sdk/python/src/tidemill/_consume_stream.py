@@ -2,19 +2,19 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 
 from ._assignment import Assignment
 from ._connection import Connection, Stubs
 from ._errors import UPGRADE_ADVICE, Error
 from ._member import CONFIRMATION_TIME, Member
+from ._outputs import MAX_REQUEST_BYTES
 from ._records import Unreadable, decode_unreadable
 from ._retry import log, stream_closed, warn_of_recreation
 from ._stop import Stop, wait_for_event
 from .v1 import messages_pb2 as pb
 
 REPORT_INTERVAL = 0.08
-# Each update can have an error of 1 KiB.
 MAX_UPDATES = 1000
 
 
@@ -28,6 +28,8 @@ class ConsumeStream:
         start: pb.ConsumeStreamStart,
         on_change: Callable[[Assignment], None],
         on_unreadable: Callable[[Unreadable], None],
+        *,
+        seeks: bool = False,
     ) -> None:
         """`on_change` gets each assignment that is new, resumed, revoked or lost, has a delivery, or may continue."""
         self.ended = Stop()
@@ -37,7 +39,10 @@ class ConsumeStream:
         """Whether it has delivered or committed anything."""
         self.accepted = self.confirmed = False
         self._member, self._start, self._on_change, self._on_unreadable = member, start, on_change, on_unreadable
-        self._tally = connection.tally
+        self.caught_up = Stop()
+        self._backlog: dict[Assignment, int] = {}
+        """Where each assignment's deliveries had ended when the stream caught up."""
+        self._tally, self._seeks = connection.tally, seeks
         self._commit_now = self._leaving = False
         self._watched: set[Assignment] = set()
         self._due = asyncio.Event()
@@ -56,6 +61,11 @@ class ConsumeStream:
             self._watched.update(self._member.assignments.values())
             self._last = self._collect()
             self._due.set()
+
+    def is_backlog_processed(self) -> bool:
+        """Return whether the stream has caught up, and all that it had delivered by then is processed."""
+        backlog = self._backlog.items()
+        return self.caught_up.is_set() and all(own.processed >= end or own.over.is_set() for own, end in backlog)
 
     def close(self) -> None:
         """Cancel the stream."""
@@ -84,6 +94,14 @@ class ConsumeStream:
             call.cancel()
 
     def _accept(self, first: pb.ConsumeStreamResponse) -> None:
+        for is_used, mode in [
+            (self._start.transform, "transform records"),
+            (self._seeks, "start a partition at a chosen position"),
+            (self._start.HasField("until_ms"), "read until a time"),
+            (self._start.report_caught_up, "report that a read has caught up"),
+        ]:
+            if is_used and not first.supports_modes:
+                raise Error("UNSUPPORTED", f"the broker cannot {mode}: {UPGRADE_ADVICE}")
         if self._start.HasField("resumption") and not first.resumable:
             raise Error("UNSUPPORTED", f"the broker cannot resume consumers: {UPGRADE_ADVICE}")
         if self._start.dead_letter_topic and not first.gives_up:
@@ -105,7 +123,9 @@ class ConsumeStream:
             changed = dict.fromkeys(assignments.values())
         self.worked |= bool(response.deliveries or response.committed)
         for raw in response.assigned:
-            assignments[raw.id] = new = Assignment(raw, self._watch)
+            assignments[raw.id] = new = Assignment(
+                raw, self._watch, transforms=self._start.transform, seeks=self._seeks
+            )
             changed[new] = None
             if raw.recreated:
                 warn_of_recreation(raw.topic)
@@ -114,9 +134,15 @@ class ConsumeStream:
             if assignment := assignments.get(delivery.assignment):
                 if delivery.dead_letter and assignment.note_dead_letter(delivery.offset):
                     log.warning("the broker has made a dead letter of %s@%d", assignment, delivery.offset)
-                    self._tally.add("dead_letters")
+                    if not self._start.transform:
+                        self._tally.add("dead_letters")
                 assignment.receive(delivery)
                 changed[assignment] = None
+        if response.caught_up:
+            self._backlog = {assignment: assignment.received for assignment in assignments.values()}
+            self.caught_up.set()
+        self._tally.add("published", response.committed_outputs)
+        self._tally.add("dead_letters", response.committed_dead_letters)
         for commit in response.committed:
             if assignment := assignments.get(commit.assignment):
                 assignment.confirm(commit.offset)
@@ -124,9 +150,12 @@ class ConsumeStream:
             assignment.revoked = True
             assignment.halted.set()
             changed[assignment] = None
+        reasons = {loss.assignment: loss.reason for loss in response.loss_reasons}
         for number in response.lost:
             if assignment := assignments.pop(number, None):
-                if assignment.has_uncommitted() or not (assignment.over.is_set() or self._leaving):
+                if number in reasons:
+                    log.warning("%s restarts at its last commit: %s", assignment, reasons[number])
+                elif assignment.has_uncommitted() or not (assignment.over.is_set() or self._leaving):
                     log.warning("lost %s, so what was not committed of it may be delivered again", assignment)
                 assignment.end()
                 self._watched.discard(assignment)
@@ -152,20 +181,37 @@ class ConsumeStream:
 
     async def _requests(self) -> AsyncIterator[pb.ConsumeStreamRequest]:
         yield pb.ConsumeStreamRequest(start=self._start)
-        while self._last is None:
+        while self._last is None and not self.ended.is_set():
             await wait_for_event(self._due, REPORT_INTERVAL if self._watched else None)
-            for request in self._collect() if self._last is None else ():
+            # Outputs that an ended stream took would be missing from the next one.
+            for request in self._collect() if self._last is None and not self.ended.is_set() else ():
                 yield request
-        for request in self._last:
+        for request in self._last or ():
             yield request
 
     def _collect(self) -> list[pb.ConsumeStreamRequest]:
         """Return the updates that are due. Busy assignments stay watched, because their handlers wake nobody."""
         changes = {assignment: assignment.updates() for assignment in self._watched}
         self._watched = {own for own, news in changes.items() if (news or own.running) and not own.over.is_set()}
-        updates = [update for own in changes.values() for update in own]
-        starts = range(0, len(updates), MAX_UPDATES)
-        requests = [pb.ConsumeStreamRequest(updates=updates[start : start + MAX_UPDATES]) for start in starts]
+        requests = list(_pack(update for own in changes.values() for update in own))
         if requests:
             requests[-1].commit_now, self._commit_now = self._commit_now, False
+        for assignment, news in changes.items():
+            if news and assignment.outputs:
+                # Its calls may have waited until its outputs were taken.
+                self._on_change(assignment)
         return requests
+
+
+def _pack(updates: Iterable[pb.PartitionUpdate]) -> Iterator[pb.ConsumeStreamRequest]:
+    """Put updates into requests, in order. Only a request with a single update exceeds MAX_REQUEST_BYTES."""
+    request, total = pb.ConsumeStreamRequest(), 0
+    for update in updates:
+        size = update.ByteSize()
+        if request.updates and (total + size > MAX_REQUEST_BYTES or len(request.updates) == MAX_UPDATES):
+            yield request
+            request, total = pb.ConsumeStreamRequest(), 0
+        request.updates.append(update)
+        total += size
+    if request.updates:
+        yield request

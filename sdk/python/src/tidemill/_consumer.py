@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any, Protocol
 
 from ._connection import Connection
+from ._encoding import Encoder
 from ._errors import Reject, describe
 from ._handling import Handling
 from ._options import member_name
@@ -33,7 +34,7 @@ class Caller(Protocol):
         """Call a function once."""
 
     async def each(self, handler: Handler, arguments: Iterator[Any]) -> None:
-        """Call a handler for each argument. The iterator runs in the handler's thread."""
+        """Call a handler for each argument, and wait for writes that it returns. The iterator runs in its thread."""
 
 
 def _warn(error: Exception, text: str, *arguments: object) -> None:
@@ -76,8 +77,9 @@ class Consumer:
         caller: Caller,
         topics: Topics,
         group: str,
-        handling: Handling | None = None,
-        pauses: Pauses | None = None,
+        handling: Handling,
+        pauses: Pauses,
+        encoder: Encoder | None,
         /,
         *,
         start: str | datetime = "earliest",
@@ -89,11 +91,10 @@ class Consumer:
         wait_for_creation: bool = False,
         stop: Stop | None = None,
     ) -> None:
-        if not group:
-            raise ValueError("group must not be empty")
+        """Only a transformation has an `encoder`, for its outputs."""
         self._on_failure = _log_failure if on_failure is None else on_failure
         self.connection, self.caller, self.stop, self.tally = connection, caller, stop, connection.tally
-        self.handling, self.pauses = handling or Handling(), pauses or Pauses()
+        self.handling, self.pauses, self.encoder = handling, pauses, encoder
         self.reopening = Reopening(wait_for_creation, connection.tally)
         self.on_gap, self.on_unreadable = on_gap, on_unreadable
         self.request = ConsumeRequest(
@@ -102,7 +103,6 @@ class Consumer:
             instance=instance,
             member_name=member_name(name or instance),
             revoke_timeout_ms=REVOKE_TIMEOUT_MS,
-            report_revocations=True,
             report_failures=True,
             allow_renewal=True,
         )

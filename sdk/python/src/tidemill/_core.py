@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from typing import Any
 
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
+from ._durations import Duration
 from ._errors import Closed, Error
 from ._options import MAX_PARTITIONS, check_range, give_up_after_ms
 from ._outbox import Outbox
@@ -130,7 +131,7 @@ class Core:
         name: str,
         fifo: bool,
         partitions: int,
-        give_up_after: float | None,
+        give_up_after: Duration | None,
         settings: Mapping[str, str] | None,
         keep: bool,
     ) -> None:
@@ -148,6 +149,12 @@ class Core:
     async def _create(self, send: Callable[[Stubs], Awaitable[object]]) -> None:
         await retry(lambda: self.connection.call(send), deadline=time.monotonic() + 2 * REQUEST_TIMEOUT)
 
+    async def flush(self) -> None:
+        """Wait for all earlier records. Raise an error if a write has failed that the application has not observed."""
+        await self.runtime.run(self.outbox.flush())
+        if error := self._reporter.unobserved.take():
+            raise error
+
     async def close(self, timeout: float | None, spent: float) -> None:
         """Wait for the handlers and records, and give up after the timeout, of which `spent` has passed already."""
         if self._closed:
@@ -164,8 +171,9 @@ class Core:
             limit.cancel()
             error = await asyncio.shield(ending)
             self._closed = True
-        if error:
-            raise error
+        unobserved = self._reporter.unobserved.take()
+        if failure := error or unobserved:
+            raise failure
 
     def _end(self, reached: float | None) -> asyncio.Task[Error | None]:
         """Disconnect once. If a time limit was `reached` and cuts anything short, the task returns the error."""

@@ -7,6 +7,7 @@ from ._connection import Connection
 from ._core import Core
 from ._counters import Counters
 from ._credentials import Credentials
+from ._durations import Duration, seconds
 from ._encoding import Encoder
 from ._errors import Closed
 from ._exit import flush_at_exit
@@ -17,6 +18,7 @@ from ._results import Reporter
 from ._runtime import Runtime, current, started
 from ._settings import resolve
 from ._stop import Stop
+from ._tracing import Tracing, TracingEncoder
 from ._transport.transport import Transport
 
 
@@ -28,16 +30,18 @@ class Cores:
         reporter: Callable[[Runtime], Reporter],
         server: str | None,
         *,
-        delivery_timeout: float = 120.0,
-        close_timeout: float | None = None,
+        delivery_timeout: Duration = 120.0,
+        close_timeout: Duration | None = None,
         traceparent: Callable[[], str | None] | None = None,
+        tracing: Tracing | None = None,
         **security: Any,
     ) -> None:
-        if not 0 < delivery_timeout <= 86_400:
+        if not 0 < seconds(delivery_timeout) <= 86_400:
             raise ValueError(f"invalid delivery_timeout {delivery_timeout}: it must be above 0 and at most a day")
         milliseconds("close_timeout", close_timeout)
-        self._reporter, self.encoder = reporter, Encoder(traceparent)
-        self._delivery_timeout, self._close_timeout = delivery_timeout, close_timeout
+        self._reporter, self.output_encoder = reporter, Encoder(traceparent)
+        self.encoder = TracingEncoder(self.output_encoder, tracing) if tracing else self.output_encoder
+        self._delivery_timeout, self._close_timeout = seconds(delivery_timeout), seconds(close_timeout)
         self._settings, self._origin = resolve(server, security), current()
         with self._origin.delaying_forks():
             self._credentials = Credentials(self._settings)
@@ -92,12 +96,12 @@ class Cores:
         if core := self._cores.get(started()):
             core.start_close_timeout()
 
-    def begin_closing(self, timeout: float | None) -> tuple[Core | None, float | None]:
+    def begin_closing(self, timeout: Duration | None) -> tuple[Core | None, float | None]:
         """Stop. Return this process's Core if it has one, and the time limit for closing it."""
         milliseconds("timeout", timeout)
         self._closing = True
         self.stop.set()
-        return self._cores.get(started()), self._close_timeout if timeout is None else timeout
+        return self._cores.get(started()), self._close_timeout if timeout is None else seconds(timeout)
 
     def _open(self, runtime: Runtime) -> Core:
         if self._closing:

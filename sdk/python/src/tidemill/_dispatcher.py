@@ -14,12 +14,14 @@ from ._dead_letters import publish_letter
 from ._errors import Error, describe
 from ._interruption import Interrupted
 from ._member import Member
+from ._options import MAX_OFFSET, check_range
 from ._records import Action, Cancellation, Record, Row, Unreadable
 from ._retry import log
 from ._session import Session
 from ._slots import Job, Slots
 from ._stop import Stop
-from .v1.messages_pb2 import PublishDeadLetterRequest
+from ._transform import transforming
+from .v1.messages_pb2 import GivenUpInput, PublishDeadLetterRequest
 
 TURN_TIME = 0.1
 # From this failure of a record on, its partition's records wait on the broker, so that they cannot fill the window.
@@ -121,6 +123,7 @@ class _Dispatcher:
             assignment.halted.is_set()
             or self._stop.is_set()
             or self._pauses.covers(assignment.topic, assignment.partition)
+            or (assignment.outputs is not None and assignment.outputs.is_full())
         )
 
     async def _turn(self, assignment: Assignment) -> None:
@@ -138,6 +141,8 @@ class _Dispatcher:
     async def _handle(self, assignment: Assignment, until: float) -> None:
         """Make calls until one fails or the turn is over."""
         size = self._handling.batch_size
+        if assignment.needs_start and self._may_call(assignment):
+            await self._choose_start(assignment)
         while self._may_call(assignment) and (gap := assignment.decode(size or CHUNK, across_deliveries=size > 0)):
             await self._caller.call(self._consumer.on_gap, gap)
             assignment.gaps_until = gap.end
@@ -150,11 +155,13 @@ class _Dispatcher:
             await self._commit_and_call(assignment, list(islice(rows, count)))
             return
         calls = self._one_list(assignment, list(islice(rows, count))) if size else self._records(assignment, until)
+        encoder = self._consumer.encoder
+        handler = transforming(self._handler, encoder, assignment) if encoder else self._handler
         try:
             if self._handling.cancel_on_loss:
-                await self._call_until_lost(assignment, calls)
+                await self._call_until_lost(assignment, handler, calls)
             else:
-                await self._caller.each(self._handler, calls)
+                await self._caller.each(handler, calls)
         except Exception as error:
             calls.close()
             if count == 1:
@@ -164,14 +171,22 @@ class _Dispatcher:
             assignment.singly_until = rows[count - 1][0] + 1
             self._consumer.note_failed_list(error, assignment.record(rows[0]), count)
 
-    async def _call_until_lost(self, assignment: Assignment, calls: Generator[Any]) -> None:
+    async def _choose_start(self, assignment: Assignment) -> None:
+        assert self._handling.on_assigned
+        place = assignment.topic, assignment.partition, assignment.processed
+        if (position := await self._caller.call(self._handling.on_assigned, *place)) is not None:
+            check_range("result of on_assigned", position, 0, MAX_OFFSET)
+            assignment.seek(int(position))
+        assignment.needs_start = False
+
+    async def _call_until_lost(self, assignment: Assignment, handler: Handler, calls: Generator[Any]) -> None:
         """Cancel the running call if the assignment is lost, and ignore its failure then."""
         cancelled = Cancellation()
 
         def handle(argument: Any) -> Any:
             for record in argument if self._handling.batch_size else (argument,):
                 record._cancelled = cancelled
-            return self._handler(argument)
+            return handler(argument)
 
         def cancel() -> None:
             cancelled.set()
@@ -206,7 +221,7 @@ class _Dispatcher:
         """Yield the records of one turn. Each counts as processed when the next one is requested."""
         topic, partition, halted, stop = assignment.topic, assignment.partition, assignment.halted, self._stop
         rows, pauses, member, now, handled = assignment.rows, self._pauses, self._member, time.monotonic, 0
-        at = now()
+        at, outputs = now(), assignment.outputs
         # This is `_may_call` and `to_record` without their calls, which would cost more than a simple handler.
         try:
             while rows and not (halted._set or stop._set or (pauses.topics and pauses.covers(topic, partition))):
@@ -217,7 +232,7 @@ class _Dispatcher:
                 rows.popleft()
                 assignment.processed = position + 1
                 handled += 1
-                if (at := now()) >= until:
+                if (at := now()) >= until or (outputs is not None and outputs.is_full()):
                     return
         finally:
             self._consumer.tally.add("handled", handled)
@@ -242,7 +257,7 @@ class _Dispatcher:
             return
         records = list(map(assignment.record, rows))
         try:
-            await self._caller.call(self._handler, list(records) if self._handling.batch_size else records[0])
+            await self._caller.each(self._handler, iter([list(records) if self._handling.batch_size else records[0]]))
         except Exception as error:
             assignment.note_failure(describe(error))
             await self._consumer.evaluate(error, records[0], assignment.attempts)
@@ -252,6 +267,13 @@ class _Dispatcher:
     async def _recover(self, assignment: Assignment, row: Row, error: Exception) -> None:
         """Act on the failure of one record."""
         assignment.note_failure(describe(error), position := row[0])
+        if assignment.outputs:
+            assignment.outputs.withdraw(position)
+        if (refused := assignment.refused) is not None and refused.offset == position:
+            assignment.refused = None
+            # The traceback would show only the library.
+            error.__traceback__ = None
+            assignment.attempts.restore(assignment.topic, assignment.partition, position, max(refused.attempt - 1, 0))
         try:
             step = await self._consumer.evaluate(error, assignment.record(row), assignment.attempts)
         except Exception:
@@ -264,6 +286,12 @@ class _Dispatcher:
         elif isinstance(step, Action) or assignment.over.is_set():
             assignment.note_failed_call(position)
             self._wait(assignment, partial(self._back_off, assignment))
+        elif assignment.outputs:
+            text = "giving %s@%d up to the dead-letter topic %s after attempt %d: %s"
+            log.warning(text, assignment, position, step.dead_letter_topic, step.attempts, step.error)
+            assignment.give_up(
+                GivenUpInput(offset=position, attempts=step.attempts, rejected=step.rejected, error=step.error)
+            )
         else:
             self._wait(assignment, partial(self._publish_letter, assignment, step))
 

@@ -1,16 +1,20 @@
 """Encodes each record once, so that a request is only the concatenation of its records."""
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 from functools import lru_cache
 
+from ._durations import Duration
 from ._options import milliseconds
-from ._records import Bytes, Headers, copied, encode_headers
+from ._records import Bytes, Headers, Output, Published, copied, encode_headers
 from .v1.common_pb2 import Record
-from .v1.messages_pb2 import PublishRequest, RecordList
 from .v1.queues_pb2 import OutgoingMessage, SendRequest
 
-type Target = tuple[str, bool, int | None]
-"""Where a lane writes: a name, whether that is a queue, and the partition if the caller has named one."""
+type Target = tuple[str, bool, int | Single | None]
+"""Where a lane writes: a name, whether that is a queue, and the partition if the caller has named one.
+
+A Single equals no other, so it has a lane to itself.
+"""
 type Outgoing = tuple[Target, bytes, int]
 """A target, an encoded RecordList or SendRequest with one item, and the room that it takes."""
 
@@ -18,6 +22,20 @@ type Outgoing = tuple[Target, bytes, int]
 RECORD_OVERHEAD = 128
 # This keeps a request within the broker's limit of 500,000 headers.
 HEADER_OVERHEAD = 8
+MAX_IDEMPOTENCY_KEY_BYTES = 128
+MAX_ATOMIC_RECORDS = 100_000
+
+
+@dataclass(eq=False, slots=True)
+class Single:
+    """A publish that needs a request of its own."""
+
+    partition: int | None
+    idempotency_key: str = ""
+    atomic: bool = False
+    count: int = 1
+    published: list[Published] = field(default_factory=list)
+    """Where its records are stored, once they are written."""
 
 
 class Encoder:
@@ -36,10 +54,12 @@ class Encoder:
         traceparent: str | None = None,
         partition: int | None = None,
         timestamp_ms: int = 0,
+        idempotency_key: str | None = None,
     ) -> Outgoing:
         """Encode a record for a topic. Appending its key and value directly is much cheaper than building a message."""
         if partition is not None and not 0 <= partition < 1 << 31:
             raise ValueError(f"invalid partition {partition}: it must be the index of a partition, from 0")
+        lane = partition if idempotency_key is None else Single(partition, _checked_key(idempotency_key))
         if type(key) is not bytes or type(value) is not bytes:
             key, value = copied(key), copied(value)
         if traceparent is None and self._traceparent:
@@ -47,7 +67,7 @@ class Encoder:
         if key is not None and value is not None and not (headers or traceparent or timestamp_ms):
             before_key, before_value = _prefixes(len(key), len(value))
             item = b"".join((before_key, key, before_value, value))
-            return (topic, False, partition), item, len(item) + RECORD_OVERHEAD
+            return (topic, False, lane), item, len(item) + RECORD_OVERHEAD
         head, tail, overhead = b"", b"", RECORD_OVERHEAD
         if key is not None:
             head = _prefix(1, len(key)) + key
@@ -60,7 +80,20 @@ class Encoder:
             tail = rest.SerializeToString()
             overhead += HEADER_OVERHEAD * len(rest.headers)
         item = b"".join((_prefix(1, len(head) + len(value) + len(tail)), head, value, tail))
-        return (topic, False, partition), item, len(item) + overhead
+        return (topic, False, lane), item, len(item) + overhead
+
+    def atomic(self, records: Iterable[Output], partition: int | None) -> Outgoing:
+        """Encode the records of an atomic publish as one item."""
+        encoded = [
+            self.record(own.topic, own.value, key=own.key, headers=own.headers, partition=partition) for own in records
+        ]
+        if not 0 < len(encoded) <= MAX_ATOMIC_RECORDS:
+            raise ValueError(f"an atomic publish needs 1 to {MAX_ATOMIC_RECORDS} records, but has {len(encoded)}")
+        topic, *others = dict.fromkeys(target[0] for target, _, _ in encoded)
+        if others:
+            raise ValueError(f"an atomic publish writes to one topic, but has records for {topic!r} and {others[0]!r}")
+        item = b"".join(item for _, item, _ in encoded)
+        return (topic, False, Single(partition, atomic=True, count=len(encoded))), item, len(item) + RECORD_OVERHEAD
 
     def message(
         self,
@@ -70,16 +103,17 @@ class Encoder:
         key: Bytes | None = None,
         headers: Headers = (),
         traceparent: str | None = None,
-        delay: float | None = None,
-        ttl: float | None = None,
+        delay: Duration | None = None,
+        ttl: Duration | None = None,
         priority: int = 0,
         dedup_id: str = "",
     ) -> Outgoing:
         """Encode a message for a queue."""
         delay_ms, ttl_ms = milliseconds("delay", delay), milliseconds("ttl", ttl)
-        key, body = copied(key), body if isinstance(body, bytes) else memoryview(body).tobytes()
+        if body is None:
+            raise TypeError("a message needs a body, which must not be None")
         message = OutgoingMessage(
-            body=body, key=key, delay_ms=delay_ms, ttl_ms=ttl_ms, priority=priority, dedup_id=dedup_id
+            body=copied(body), key=copied(key), delay_ms=delay_ms, ttl_ms=ttl_ms, priority=priority, dedup_id=dedup_id
         )
         if traceparent is None and self._traceparent:
             traceparent = self._traceparent()
@@ -89,9 +123,10 @@ class Encoder:
         return (queue, True, None), item, len(item) + RECORD_OVERHEAD + HEADER_OVERHEAD * len(message.headers)
 
 
-def publish_request(topic: str, items: Iterable[bytes], partition: int | None = None) -> PublishRequest:
-    """Return a request of `Publish` for encoded records."""
-    return PublishRequest(topic=topic, records=RecordList.FromString(b"".join(items)).records, partition=partition)
+def _checked_key(key: str) -> str:
+    if not isinstance(key, str) or not 0 < len(key.encode()) <= MAX_IDEMPOTENCY_KEY_BYTES:
+        raise ValueError(f"invalid idempotency_key {key!r}: it must be text of 1 to {MAX_IDEMPOTENCY_KEY_BYTES} bytes")
+    return key
 
 
 @lru_cache(4096)

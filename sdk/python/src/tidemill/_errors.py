@@ -6,6 +6,7 @@ import grpc
 from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
+from ._durations import Duration, seconds
 from .v1 import common_pb2
 
 _IN_DOUBT = {"OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL"}
@@ -106,9 +107,10 @@ class Closed(RuntimeError):
 
 
 class Retry(Exception):
-    """Raise this in a worker's handler to get the message again after `delay` seconds."""
+    """Raise this in a worker's handler to get the message again after `delay`: seconds or a timedelta."""
 
-    def __init__(self, reason: str = "", *, delay: float) -> None:
+    def __init__(self, reason: str = "", *, delay: Duration) -> None:
+        delay = seconds(delay)
         if not 0 <= delay <= 366 * 86_400:
             raise ValueError(f"invalid delay {delay}: it must be 0 seconds to 366 days")
         super().__init__(reason)

@@ -1,12 +1,23 @@
-"""How a consumer calls its handler: the options that a transformation does not have."""
+"""How a consumer calls its handler."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from ._options import MAX_CONCURRENCY, BatchOptions, HandlerOptions, check_names, check_range, give_up_after_ms
+from ._durations import seconds
+from ._options import (
+    MAX_CONCURRENCY,
+    BatchOptions,
+    ConsumeOptions,
+    HandlerOptions,
+    check_names,
+    check_range,
+    give_up_after_ms,
+)
 
 MAX_BATCH_SIZE = 100_000
 MAX_BATCH_WAIT = 60
+_OPTIONS = {"consume": HandlerOptions, "consume_batches": BatchOptions, "transform": ConsumeOptions}
 
 
 @dataclass(frozen=True)
@@ -23,12 +34,17 @@ class Handling:
     batch_size: int = 0
     """0 if the handler takes single records."""
     batch_wait: float = 0.1
+    on_assigned: Callable[[str, int, int], object] | None = None
 
 
-def take_handling(options: dict[str, Any], *, lists: bool) -> Handling:
+def take_handling(method: str, options: dict[str, Any]) -> Handling:
     """Remove the fields of Handling from a consumer's keyword arguments, and validate them."""
+    lists = method == "consume_batches"
+    if method == "transform":
+        check_names(method, options, ConsumeOptions)
     given = {name: value for name in Handling.__annotations__ if (value := options.pop(name, None)) is not None}
-    check_names("consume_batches" if lists else "consume", options, BatchOptions if lists else HandlerOptions)
+    given |= {name: seconds(given[name]) for name in ("give_up_after", "batch_wait") if name in given}
+    check_names(method, options, _OPTIONS[method])
     handling = Handling(**({"batch_size": 500} | given if lists else given))
     check_range("concurrency", handling.concurrency, 1, MAX_CONCURRENCY)
     check_range("max_attempts", given.get("max_attempts", 1), 1, (1 << 32) - 1)

@@ -125,7 +125,7 @@ class Lane:
             if now >= self._valid_until:
                 await retry(partial(self._init, batch.deadline), deadline=batch.deadline)
         except Exception as error:
-            self._fail(batch, _as_error(error))
+            self._fail(batch, as_error(error))
             return False
         assert self._publisher
         self._failed = False
@@ -138,7 +138,9 @@ class Lane:
         topic, queue = ("", self._name) if self._is_queue else (self._name, "")
         request = InitPublisherRequest(topic=topic, queue=queue, previous=self._publisher)
         try:
-            response = await self._connection.call(lambda s: s.messages.InitPublisher(request, timeout=_left(deadline)))
+            response = await self._connection.call(
+                lambda s: s.messages.InitPublisher(request, timeout=time_left(deadline))
+            )
         except Error as error:
             self.last_error = error
             raise
@@ -153,12 +155,12 @@ class Lane:
         request = self._connection, self.backlog.target, flight.batch.items, flight.publisher
         try:
             if self._is_queue:
-                response = await write_messages(*request, _left(flight.deadline))
+                response = await write_messages(*request, time_left(flight.deadline))
             else:
-                response = await write_batch(*request, flight.after_previous, _left(flight.deadline))
+                response = await write_batch(*request, flight.after_previous, time_left(flight.deadline))
         except Exception as error:
             self._failed = True
-            return _as_error(error)
+            return as_error(error)
         self._failed |= response.publisher is None or Error in map(type, response.outcomes)
         return response
 
@@ -227,10 +229,11 @@ def closed_error(cause: Error | None) -> Error:
     return Error("DEADLINE_EXCEEDED", f"{text}; the last error was: {cause}" if cause else text, retryable=True)
 
 
-def _as_error(error: Exception) -> Error:
-    # Callers wait for their results, so even a malformed response must end in one.
+def as_error(error: Exception) -> Error:
+    """Return an Error for any failure. Callers wait for their results, so even a malformed response must end in one."""
     return error if isinstance(error, Error) else Error("INTERNAL", f"cannot deliver the record: {error!r}")
 
 
-def _left(deadline: float) -> float:
+def time_left(deadline: float) -> float:
+    """Return the timeout of an attempt."""
     return max(deadline - time.monotonic(), MIN_ATTEMPT_TIMEOUT)

@@ -1,6 +1,7 @@
 """Runs the handlers and callbacks of an asyncio client."""
 
 import asyncio
+import concurrent.futures
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from functools import partial
@@ -15,6 +16,20 @@ async def call_any(function: Callable[..., Any], *arguments: Any) -> Any:
     """Call a function or a coroutine function."""
     result = function(*arguments)
     return await result if inspect.isawaitable(result) else result
+
+
+def _is_pending(result: object) -> bool:
+    return inspect.isawaitable(result) or isinstance(result, concurrent.futures.Future)
+
+
+async def _wait_for_writes(result: Any) -> None:
+    """Await what a handler has returned, and raise the first error after all of it has ended."""
+    while _is_pending(result):
+        result = await (asyncio.wrap_future(result) if isinstance(result, concurrent.futures.Future) else result)
+    if isinstance(result, list | tuple) and (pending := list(filter(_is_pending, result))):
+        for error in await asyncio.gather(*map(_wait_for_writes, pending), return_exceptions=True):
+            if error is not None:
+                raise error
 
 
 class LoopCaller:
@@ -39,19 +54,21 @@ class LoopCaller:
         return await self._in_own_task(partial(call_any, function, *arguments))
 
     async def each(self, handler: Callable[[Any], Any], arguments: Iterator[Any]) -> None:
-        """Call a handler for each argument, in one task."""
+        """Call a handler for each argument in one task, and wait for the writes that it returns."""
 
         async def handle_all() -> None:
             for argument in arguments:
                 if inspect.isawaitable(result := handler(argument)):
-                    await result
+                    result = await result
+                if result is not None:
+                    await _wait_for_writes(result)
 
         await self._in_own_task(handle_all)
 
-    async def call_in_this_task(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Like `call`, for a caller that has started a task for it and knows whether it has cancelled that task."""
+    async def call_in_this_task(self, handler: Callable[[Any], Any], argument: Any) -> None:
+        """Call a handler once, for a caller that has started a task for it and knows whether it has cancelled that."""
         try:
-            return await call_any(function, *arguments)
+            return await _wait_for_writes(handler(argument))
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError) or self._core.runtime.forked:
                 raise

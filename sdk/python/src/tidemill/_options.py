@@ -1,11 +1,11 @@
-"""The optional keyword arguments that the blocking and the asyncio client share. Durations are in seconds."""
+"""The optional keyword arguments that both clients share. A duration is seconds or a timedelta."""
 
 import ast
 import inspect
 import os
 import socket
 import sys
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from itertools import pairwise
@@ -13,12 +13,14 @@ from os import PathLike
 from textwrap import indent
 from typing import Literal, TypedDict
 
+from ._durations import Duration, seconds
 from ._errors import clip
 from ._records import Action, Bytes, Gap, Headers, Record, Unreadable
 from ._stop import Stop
 
 MAX_CONCURRENCY = 10_000
 MAX_PARTITION = (1 << 31) - 1
+MAX_OFFSET = (1 << 63) - 1
 MAX_PARTITIONS = 100_000
 MAX_NAME_BYTES = 128
 
@@ -38,15 +40,17 @@ class ConnectOptions(TypedDict, total=False):
     """The private key of that certificate (TIDEMILL_KEY_FILE)."""
     tls_server_name: str
     """The name to expect in the brokers' certificates instead of the server's host (TIDEMILL_TLS_SERVER_NAME)."""
-    delivery_timeout: float
+    delivery_timeout: Duration
     """How long a record may wait for its turn, and how long its request is then retried. The default is 120."""
-    close_timeout: float | None
+    close_timeout: Duration | None
     """The time limit of `close`, and so of leaving a `with` block. The default is no limit.
 
     With `stop_on_signals`, it runs from the signal.
     """
     traceparent: Callable[[], str | None]
     """Returns the current trace context. It is called for each record, in the thread or task that publishes it."""
+    tracing: Callable[[str], tuple[Mapping[str, str], Callable[[BaseException | None], None]]]
+    """Starts a span for each record and message. Pass `trace_writes` from `tidemill.opentelemetry`."""
 
 
 class _WriteOptions(TypedDict, total=False):
@@ -65,14 +69,20 @@ class PublishOptions(_WriteOptions, total=False):
     """The partition to write to, whatever the key is."""
     timestamp_ms: int
     """Milliseconds since the Unix epoch. The default is the broker's time."""
+    idempotency_key: str | None
+    """Up to 128 bytes. The same record with the same key is written only once.
+
+    The broker remembers the key for the topic's "dedup.window.ms", or else for up to an hour. The record has a request
+    of its own, so it is not ordered with others that are on their way.
+    """
 
 
 class SendOptions(_WriteOptions, total=False):
     """Options of `send`."""
 
-    delay: float | None
+    delay: Duration | None
     """How long the message stays invisible. The default is the queue's delay."""
-    ttl: float | None
+    ttl: Duration | None
     """How long after sending the message expires."""
     priority: int
     """Higher priorities are delivered first. The default is 0."""
@@ -98,6 +108,10 @@ class ReadOptions(_StreamOptions, total=False):
     """The first offset to read. It needs a `partition`."""
     until_end: bool
     """End where the partitions ended at the start, instead of reading for ever."""
+    until_time: datetime | None
+    """Like `until_end`, but end each partition before its first record from this time on."""
+    on_caught_up: Callable[[], object] | None
+    """Called once, after all records that existed at the start. The read continues, so it must not have an end."""
 
 
 class ConsumeOptions(_StreamOptions, total=False):
@@ -116,26 +130,31 @@ class ConsumeOptions(_StreamOptions, total=False):
     """Wait for a topic that does not exist, instead of failing."""
     stop: Stop
     """Ends this consumer when it is set."""
-
-
-class HandlerOptions(ConsumeOptions, total=False):
-    """Options of `consume`."""
-
     concurrency: int
     """How many partitions are handled at once, each in order: 1 to 10,000. The default is 1."""
     dead_letter_topic: str | None
     """An existing topic for the records that the handler rejects, keeps failing on, or crashes on."""
-    give_up_after: float | None
+    give_up_after: Duration | None
     """How long a record may keep failing before it becomes a dead letter: 1 second to 366 days. The default is 3600.
 
     It also gets at least five attempts. Pauses do not count, and the clock survives restarts and rebalances.
     """
     max_attempts: int | None
     """Instead of `give_up_after`: a record becomes a dead letter at this failure, however short the time was."""
-    at_most_once: bool
-    """Commit each record or list before its handler runs, and never retry it."""
     cancel_on_loss: bool
     """If a partition is lost, cancel its running asyncio handler, and set `record.cancelled` for a blocking one."""
+
+
+class HandlerOptions(ConsumeOptions, total=False):
+    """Options of `consume`."""
+
+    at_most_once: bool
+    """Commit each record or list before its handler runs, and never retry it."""
+    on_assigned: Callable[[str, int, int], int | Awaitable[int | None] | None] | None
+    """Called with the topic, the partition and the group's offset before the first record of an assigned partition.
+
+    It returns the position at which to start instead, or None. If it raises, the consumer stops.
+    """
 
 
 class BatchOptions(HandlerOptions, total=False):
@@ -143,7 +162,7 @@ class BatchOptions(HandlerOptions, total=False):
 
     batch_size: int
     """The most records in a list: 1 to 100,000. The default is 500."""
-    batch_wait: float
+    batch_wait: Duration
     """How long a list's first record waits for the others: 0 to 60. The default is 0.1."""
 
 
@@ -154,7 +173,7 @@ class WorkOptions(TypedDict, total=False):
     """The worker's name in the console and in `queue describe`. The default is HOST-PID."""
     prefetch: int
     """How many more messages to lease, so that a free handler need not wait: 0 to 10,000. The default is 0."""
-    lease: float | None
+    lease: Duration | None
     """The duration of a lease, and so the time until a crashed worker's messages return. The default is the queue's."""
     wait_for_creation: bool
     """Wait for a queue that does not exist, instead of failing."""
@@ -200,17 +219,17 @@ def member_name(name: str) -> str:
     return clip(name or f"{socket.gethostname()}-{os.getpid()}", MAX_NAME_BYTES)
 
 
-def milliseconds(name: str, seconds: float | None) -> int | None:
+def milliseconds(name: str, duration: Duration | None) -> int | None:
     """Convert a duration. One above zero stays above zero, because zero often means "no limit"."""
-    if seconds is None:
+    if (count := seconds(duration)) is None:
         return None
-    if not 0 <= seconds <= 366 * 86_400:
-        raise ValueError(f"invalid {name} {seconds}: it must be 0 seconds to 366 days")
-    return max(round(seconds * 1000), int(seconds > 0))
+    if not 0 <= count <= 366 * 86_400:
+        raise ValueError(f"invalid {name} {duration}: it must be 0 seconds to 366 days")
+    return max(round(count * 1000), int(count > 0))
 
 
-def give_up_after_ms(seconds: float | None) -> int | None:
+def give_up_after_ms(duration: Duration | None) -> int | None:
     """Validate and convert the option `give_up_after`."""
-    if seconds is not None and not (isinstance(seconds, int | float) and 1 <= seconds <= 366 * 86_400):
-        raise ValueError(f"invalid give_up_after {seconds!r}: it must be 1 second to 366 days, in seconds")
-    return milliseconds("give_up_after", seconds)
+    if (count := seconds(duration)) is not None and not (isinstance(count, int | float) and 1 <= count <= 366 * 86_400):
+        raise ValueError(f"invalid give_up_after {duration!r}: it must be 1 second to 366 days, in seconds")
+    return milliseconds("give_up_after", count)

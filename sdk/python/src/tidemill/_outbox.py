@@ -10,11 +10,12 @@ from typing import Any
 
 from ._backlog import MAX_REQUEST_BYTES, MAX_REQUEST_ROOM, PIPELINE_BYTES, Backlog, Batch, Share
 from ._connection import Connection
-from ._encoding import Outgoing, Target
+from ._encoding import Outgoing, Single, Target
 from ._errors import Closed, Error
 from ._lane import Lane, closed_error, warn_of_failure
 from ._results import Reporter
 from ._runtime import Runtime
+from ._single import SingleLane
 
 MAX_HELD_BYTES = 32 << 20
 # A destination that holds less than its reserve may exceed that limit, so that a full one does not stop the others.
@@ -53,7 +54,7 @@ class Outbox:
         """Accept a record and return its future, or return an Admission behind the earlier ones of its destination."""
         target, item, size = outgoing
         if size > MAX_RECORD_BYTES:
-            error = Error("MESSAGE_TOO_LARGE", f"the record is larger than {MAX_RECORD_BYTES} bytes")
+            error = Error("MESSAGE_TOO_LARGE", f"the write is larger than {MAX_RECORD_BYTES} bytes")
             warn_of_failure(target[0], 1, error)
             return self._refuse(error)
         with self._lock:
@@ -136,7 +137,9 @@ class Outbox:
         """Put a record in its lane, and return its future. The caller has the lock."""
         if (lane := self._lanes.get(target)) is None:
             share = self._shares.setdefault(target[:2], Share())
-            lane = self._lanes[target] = Lane(self._connection, Backlog(target, share, self._lock), self._timeout)
+            parts = self._connection, Backlog(target, share, self._lock), self._timeout
+            lane = SingleLane(*parts, target[2]) if isinstance(target[2], Single) else Lane(*parts)
+            self._lanes[target] = lane
         backlog = lane.backlog
         is_idle, batch = not backlog.batches, backlog.open
         if batch is None or batch.encoded + len(item) > MAX_REQUEST_BYTES or batch.size + size > MAX_REQUEST_ROOM:
@@ -194,7 +197,10 @@ class Outbox:
                 backlog.finished += size
                 idle = not backlog.batches
             self._admit()
-        lane.expiry = self._runtime.loop.call_later(FORGET_AFTER, self._forget, backlog)
+        if isinstance(lane, SingleLane):
+            self._forget(backlog)
+        else:
+            lane.expiry = self._runtime.loop.call_later(FORGET_AFTER, self._forget, backlog)
 
     def _forget(self, backlog: Backlog) -> None:
         with self._lock:

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 from ._errors import Error
 from .v1 import common_pb2, consumer_pb2, messages_pb2, queues_pb2
 
-type Bytes = bytes | bytearray | memoryview
-"""Data to write. The client copies it, so the caller can reuse a buffer."""
+type Bytes = bytes | bytearray | memoryview | str
+"""Data to write. The client copies it, so the caller can reuse a buffer. Text is encoded as UTF-8."""
 type Headers = Mapping[str, Bytes | None] | Sequence[tuple[str, Bytes | None]]
 """Headers to write. Use a sequence of pairs to repeat a name."""
 type Row = tuple[int, bytes | None, bytes | None, tuple[tuple[str, bytes | None], ...], int, int]
@@ -123,11 +123,11 @@ class Message(_WithHeaders):
 
 @dataclass(slots=True)
 class Output:
-    """A record that a transformation writes."""
+    """A record that a transformation or an atomic publish writes."""
 
     topic: str
-    value: bytes | None
-    key: bytes | None = None
+    value: Bytes | None
+    key: Bytes | None = None
     headers: Headers = ()
 
 
@@ -171,8 +171,17 @@ class Action(enum.Enum):
 
 
 def copied(data: Bytes | None) -> bytes | None:
-    """Return immutable data. Anything that is not a buffer, such as text or a number, raises TypeError."""
-    return data if data is None or isinstance(data, bytes) else memoryview(data).tobytes()
+    """Return immutable data. Anything that is neither text nor a buffer, such as a number, raises TypeError."""
+    if data is None or isinstance(data, bytes):
+        return data
+    return data.encode() if isinstance(data, str) else memoryview(data).tobytes()
+
+
+def with_defaults(headers: Headers, trace: Mapping[str, Bytes | None]) -> Headers:
+    """Add the missing headers of a trace context, unless the headers have a `traceparent` of their own."""
+    pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
+    names = {name for name, _ in pairs}
+    return pairs if "traceparent" in names else pairs + [pair for pair in trace.items() if pair[0] not in names]
 
 
 def encode_headers(headers: Headers, traceparent: str | None) -> list[common_pb2.Header]:
@@ -200,11 +209,6 @@ def to_record(topic: str, partition: int, row: Row) -> Record:
     """Return a Record that shares nothing mutable with any other."""
     position, key, value, headers, timestamp_ms, offset = row
     return Record(topic, partition, offset, key, value, list(headers) if headers else (), timestamp_ms, position)
-
-
-def decode_record(raw: messages_pb2.ConsumedRecord) -> Record:
-    """Convert a record of a ConsumeResponse."""
-    return to_record(raw.topic, raw.partition, decode_row(raw))
 
 
 def decode_gap(topic: str, partition: int, raw: consumer_pb2.Gap) -> Gap:

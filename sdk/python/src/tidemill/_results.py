@@ -4,8 +4,9 @@ import asyncio
 import concurrent.futures
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
+from contextvars import Context, copy_context
 from functools import partial
 from typing import Any, Protocol
 
@@ -13,6 +14,8 @@ from ._errors import Error
 from ._records import Published
 from ._retry import log
 from ._runtime import Runtime
+from ._tracing import EndSpan
+from ._unobserved import Unobserved
 
 type Outcome = tuple[int, int, str] | Error
 """The fields of a record's Published, or its error."""
@@ -36,6 +39,7 @@ class Reporter(Protocol):
 
     loop: asyncio.AbstractEventLoop
     """The loop in which the client's consumers and workers run."""
+    unobserved: Unobserved
 
     def results(self) -> Results:
         """Return empty results."""
@@ -48,7 +52,7 @@ class ThreadReporter:
     """Resolves futures outside the library's loop, because a callback may wait for a stub that needs that loop."""
 
     def __init__(self, runtime: Runtime) -> None:
-        self.runtime = runtime
+        self.runtime, self.unobserved = runtime, Unobserved()
         self.loop: asyncio.AbstractEventLoop = runtime.loop
         self._last: asyncio.Future[None] | None = None
 
@@ -69,6 +73,10 @@ class ThreadReporter:
             await asyncio.wait([self._last])
 
 
+class _OwnCallback(partial[None]):
+    """A callback of the library, which does not count as observing the result."""
+
+
 class _SharedResults:
     """Holds the state of all its futures, and refers only to those that have a callback or a waiting thread."""
 
@@ -79,6 +87,8 @@ class _SharedResults:
         """For a record's index: its future, followed by the functions to call with it."""
         self.hidden = 0
         """How many of the futures the application never gets."""
+        self.awaited: set[int] = set()
+        """The records whose results the application has asked for before they had one."""
 
     def add(self) -> BlockingResult:
         self.outcomes.append(None)
@@ -91,6 +101,8 @@ class _SharedResults:
             with lock:
                 known[index] = outcome
                 waiting = callbacks.pop(index, ())
+                if type(outcome) is Error and not self._is_observed(index, waiting[1:]):
+                    self.reporter.unobserved.add(outcome)
             for callback in waiting[1:]:
                 try:
                     callback(waiting[0])
@@ -102,6 +114,9 @@ class _SharedResults:
 
     def report(self, indexes: Sequence[int], outcomes: Sequence[Outcome]) -> None:
         self.reporter.run(partial(self.settle, indexes, outcomes), self.hidden < len(self.outcomes))
+
+    def _is_observed(self, index: int, callbacks: Sequence[object]) -> bool:
+        return index in self.awaited or any(type(callback) is not _OwnCallback for callback in callbacks)
 
 
 class BlockingResult(concurrent.futures.Future[Published]):
@@ -123,7 +138,11 @@ class BlockingResult(concurrent.futures.Future[Published]):
         with results.lock:
             if name not in vars(self):
                 if (outcome := results.outcomes[index]) is None:
-                    results.callbacks[index] = (self, BlockingResult._wake, *results.callbacks.get(index, ())[1:])
+                    results.callbacks[index] = (
+                        self,
+                        _OwnCallback(BlockingResult._wake),
+                        *results.callbacks.get(index, ())[1:],
+                    )
                 else:
                     _complete(ordinary, outcome)
                 vars(self).update(vars(ordinary))
@@ -144,14 +163,17 @@ class BlockingResult(concurrent.futures.Future[Published]):
             return Published(*outcome)
         if outcome is None:
             self._refuse_child()
+        self._observe()
         return super().result(timeout)
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
         """Wait for the record's outcome, and return its error if it has one."""
-        if (outcome := self._results.outcomes[self._index]) is not None:
-            return None if isinstance(outcome, tuple) else outcome
-        self._refuse_child()
-        return super().exception(timeout)
+        if isinstance(outcome := self._results.outcomes[self._index], tuple):
+            return None
+        if outcome is None:
+            self._refuse_child()
+        self._observe()
+        return outcome or super().exception(timeout)
 
     def add_done_callback(self, fn: Callable[[concurrent.futures.Future[Published]], object]) -> None:
         """Call a function with this future once the record has its outcome."""
@@ -161,6 +183,8 @@ class BlockingResult(concurrent.futures.Future[Published]):
                 earlier = results.callbacks.get(index)
                 results.callbacks[index] = (*earlier, fn) if earlier else (self, fn)
                 return
+        if type(fn) is not _OwnCallback:
+            self._observe()
         try:
             fn(self)
         except Exception:
@@ -169,8 +193,24 @@ class BlockingResult(concurrent.futures.Future[Published]):
     def _hidden(self) -> BlockingResult:
         """Note that the application never gets this future, and so cannot add a callback."""
         with self._results.lock:
-            self._results.hidden += 1
+            # The end of a span is a callback too.
+            self._results.hidden += self._index not in self._results.callbacks
         return self
+
+    def _observe(self) -> None:
+        results = self._results
+        with results.lock:
+            if (outcome := results.outcomes[self._index]) is None:
+                results.awaited.add(self._index)
+            elif isinstance(outcome, Error):
+                results.reporter.unobserved.discard(outcome)
+
+    def _trace(self, end: EndSpan) -> None:
+        def finish(_future: object) -> None:
+            outcome = self._results.outcomes[self._index]
+            end(outcome if isinstance(outcome, Error) else None)
+
+        self.add_done_callback(_OwnCallback(finish))
 
     def _wake(self) -> None:
         outcome = self._results.outcomes[self._index]
@@ -201,30 +241,78 @@ class LoopReporter:
     """Resolves futures in the running loop. The records themselves do not depend on it."""
 
     def __init__(self, _runtime: Runtime) -> None:
-        self.loop = asyncio.get_running_loop()
+        self.loop, self.unobserved = asyncio.get_running_loop(), Unobserved()
 
     def results(self) -> Results:
         """Return empty results."""
-        return _LoopResults(self.loop)
+        return _LoopResults(self.loop, self.unobserved)
 
     async def wait(self) -> None:
         """Return at once, because the application's loop gets the outcomes before anything that follows them."""
 
 
-class _LoopResults:
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-        self._futures: list[asyncio.Future[Published]] = []
+class LoopResult(asyncio.Future[Published]):
+    """A future that knows whether the application has observed it."""
 
-    def add(self) -> asyncio.Future[Published]:
-        self._futures.append(future := self._loop.create_future())
+    _is_observed = False
+    _counted: tuple[Unobserved, Error] | None = None
+    _end: EndSpan | None = None
+
+    def __await__(self) -> Generator[Any, None, Published]:
+        self._observe()
+        return super().__await__()
+
+    def result(self) -> Published:
+        """Return the record's position, or raise its error."""
+        self._observe()
+        return super().result()
+
+    def exception(self) -> BaseException | None:
+        """Return the record's error, if it has one."""
+        self._observe()
+        return super().exception()
+
+    def add_done_callback(self, fn: Callable[[Any], object], /, *, context: Context | None = None) -> None:
+        """Call a function with this future once the record has its outcome."""
+        self._observe()
+        super().add_done_callback(fn, context=copy_context() if context is None else context)
+
+    def _observe(self) -> None:
+        self._is_observed = True
+        if self._counted:
+            unobserved, error = self._counted
+            unobserved.discard(error)
+
+    def _trace(self, end: EndSpan) -> None:
+        if self.done():
+            end(super().exception())
+        else:
+            self._end = end
+
+    def _settle(self, outcome: Outcome, unobserved: Unobserved) -> None:
+        error = outcome if isinstance(outcome, Error) else None
+        if error and not self._is_observed:
+            self._counted = unobserved, error
+            unobserved.add(error)
+        # The application may have cancelled it.
+        if not self.done():
+            _complete(self, outcome)
+        if self._end:
+            self.get_loop().call_soon(self._end, error)
+
+
+class _LoopResults:
+    def __init__(self, loop: asyncio.AbstractEventLoop, unobserved: Unobserved) -> None:
+        self._loop, self._unobserved = loop, unobserved
+        self._futures: list[LoopResult] = []
+
+    def add(self) -> LoopResult:
+        self._futures.append(future := LoopResult(loop=self._loop))
         return future
 
     def settle(self, indexes: Sequence[int], outcomes: Sequence[Outcome]) -> None:
         for index, outcome in zip(indexes, outcomes, strict=True):
-            # The application may have cancelled it.
-            if not (future := self._futures[index]).done():
-                _complete(future, outcome)
+            self._futures[index]._settle(outcome, self._unobserved)
 
     def report(self, indexes: Sequence[int], outcomes: Sequence[Outcome]) -> None:
         # A program that exits without `close` has closed its loop.

@@ -62,6 +62,12 @@ class Attempts:
             self._place, self.count, self.backoff = place, 0, Backoff()
         self.count += 1
 
+    def restore(self, topic: str, partition: int, offset: int, count: int) -> None:
+        """Continue after the failures that a record has had in earlier assignments."""
+        self._place, self.count, self.backoff = (topic, partition, offset), count, Backoff()
+        for _ in range(min(count, math.ceil(math.log2(MAX_DELAY / FIRST_DELAY)))):
+            self.backoff.next()
+
     def are_for(self, topic: str, partition: int, offset: int) -> bool:
         """Return whether they belong to this record."""
         return (topic, partition, offset) == self._place

@@ -122,8 +122,12 @@ class Session:
             dead_letter_topic=consumer.handling.dead_letter_topic,
             give_up_after_ms=give_up_after_ms(consumer.handling.give_up_after),
             max_attempts=consumer.handling.max_attempts,
+            transform=consumer.encoder is not None,
         )
-        self._stream = stream = ConsumeStream(consumer.connection, member, start, self._on_change, self._on_unreadable)
+        seeks = consumer.handling.on_assigned is not None
+        self._stream = stream = ConsumeStream(
+            consumer.connection, member, start, self._on_change, self._on_unreadable, seeks=seeks
+        )
         if self._leaving:
             stream.send_last()
         with stream.ended._calling(member.interrupt):

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from ._durations import Duration, seconds
+
 
 class Listeners:
     """Functions that are called in whichever thread announces a change. It takes no lock."""
@@ -45,11 +47,11 @@ class Stop:
         """Return whether `set` has been called."""
         return self._set
 
-    async def wait(self, timeout: float | None = None) -> bool:
+    async def wait(self, timeout: Duration | None = None) -> bool:
         """Wait until it is set, for at most `timeout` seconds, and return whether it is."""
         event, loop = asyncio.Event(), asyncio.get_running_loop()
         with self._calling(lambda: loop.call_soon_threadsafe(event.set)):
-            await wait_for_event(event, timeout)
+            await wait_for_event(event, seconds(timeout))
         return self._set
 
     @contextmanager

@@ -35,6 +35,15 @@ def _refuse_coroutine[T](result: T) -> T:
     return result
 
 
+def _wait_for_writes(result: object) -> None:
+    """Wait for the futures that a handler has returned, and raise the first error after all have ended."""
+    items = result if isinstance(result, list | tuple) else (result,)
+    errors = [own.exception() for own in items if isinstance(own, concurrent.futures.Future)]
+    for error in errors:
+        if error is not None:
+            raise error
+
+
 class ThreadCaller(abc.ABC):
     """Runs the application's code outside the library's loop."""
 
@@ -48,15 +57,16 @@ class ThreadCaller(abc.ABC):
         """Call a function in another thread."""
 
     async def each(self, handler: Callable[[Any], Any], arguments: Iterator[Any]) -> None:
-        """Call a handler for each argument, without a change of thread between them."""
+        """Call a handler for each argument, and wait for the writes that it returns. All calls share a thread."""
 
         def handle_all() -> None:
             runtime = self._runtime
             for argument in arguments:
-                if (result := handler(argument)) is not None:
-                    _refuse_coroutine(result)
+                result = handler(argument)
                 if runtime.forked:
                     return
+                if result is not None:
+                    _wait_for_writes(_refuse_coroutine(result))
 
         await self.call(handle_all)
 

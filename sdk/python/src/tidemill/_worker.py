@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
+from ._durations import Duration, seconds
 from ._errors import Error
 from ._lease import Lease
 from ._options import MAX_CONCURRENCY, check_range, member_name, milliseconds
@@ -32,13 +33,13 @@ class Worker:
         *,
         name: str = "",
         prefetch: int = 0,
-        lease: float | None = None,
+        lease: Duration | None = None,
         wait_for_creation: bool = False,
         stop: Stop | None = None,
     ) -> None:
         check_range("concurrency", concurrency, 1, MAX_CONCURRENCY)
         check_range("prefetch", prefetch, 0, MAX_PREFETCH)
-        if lease is not None and not 0 < lease <= 12 * 3600:
+        if lease is not None and not 0 < seconds(lease) <= 12 * 3600:
             raise ValueError(f"invalid lease {lease}: it must be more than 0 seconds and at most 12 hours")
         self._connection, self._queue, self._handler = connection, queue, handler
         self._capacity, self._slots = concurrency + prefetch, asyncio.Semaphore(concurrency)

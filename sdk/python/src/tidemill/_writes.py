@@ -5,7 +5,7 @@ from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from ._connection import Connection
-from ._encoding import Target
+from ._encoding import Single, Target
 from ._errors import Error
 from ._results import Outcome
 from .v1.common_pb2 import Publisher
@@ -25,6 +25,7 @@ async def write_batch(
 ) -> Response:
     """Call PublishBatch."""
     topic, _, partition = target
+    assert not isinstance(partition, Single)
     request = PublishBatchRequest(
         topic=topic, records=b"".join(items), publisher=publisher, partition=partition, after_previous=after
     )

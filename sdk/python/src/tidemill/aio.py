@@ -4,7 +4,7 @@ import asyncio
 import signal
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Self, Unpack
+from typing import Any, Self, Unpack, cast
 
 import grpc
 
@@ -13,7 +13,8 @@ from ._core import Core
 from ._cores import Cores
 from ._counters import Counters
 from ._dispatcher import consume
-from ._encoding import Outgoing
+from ._durations import Duration
+from ._encoding import Outgoing, Single
 from ._handling import take_handling
 from ._loop_caller import LoopCaller, call_any
 from ._options import (
@@ -30,10 +31,10 @@ from ._options import (
 from ._outbox import Admission
 from ._reader import Reader
 from ._records import Bytes, Message, Output, Published, Record
-from ._results import LoopReporter
+from ._results import LoopReporter, LoopResult
 from ._signals import stop_on_signals
 from ._stop import Stop
-from ._transform import Transformer
+from ._tracing import Traced
 from ._transport.aio import Channel
 from ._worker import Worker
 
@@ -69,6 +70,11 @@ class Client:
         """Wait only while the client has no room, and return a future for the record's result."""
         return await _add(self._cores.get(), self._cores.encoder.record(topic, value, **options))
 
+    async def publish_atomic(self, records: Iterable[Output], *, partition: int | None = None) -> list[Published]:
+        """Write records to one topic, all or none, and wait until they are durable. It retries no unknown outcome."""
+        await (await _add(self._cores.get(), outgoing := self._cores.encoder.atomic(records, partition)))
+        return cast(Single, outgoing[0][2]).published
+
     async def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable."""
         return await (await self.send_async(queue, body, **options))
@@ -78,9 +84,11 @@ class Client:
         return await _add(self._cores.get(), self._cores.encoder.message(queue, body, **options))
 
     async def flush(self) -> None:
-        """Wait until all earlier records and messages have their results. Only their futures raise failures."""
-        core = self._cores.get()
-        await core.runtime.run(core.outbox.flush())
+        """Wait until all earlier records and messages have their results.
+
+        Raises Error if a write has failed since the last call, and the program has not asked for its result.
+        """
+        await self._cores.get().flush()
 
     async def consume(
         self,
@@ -91,7 +99,7 @@ class Client:
         **options: Unpack[HandlerOptions],
     ) -> None:
         """Await `handler` for each record in up to `concurrency` tasks, and commit after it, until it is stopped."""
-        await self._consume(topics, group, handler, dict(options), lists=False)
+        await self._consume("consume", topics, group, handler, dict(options))
 
     async def consume_batches(
         self,
@@ -102,14 +110,17 @@ class Client:
         **options: Unpack[BatchOptions],
     ) -> None:
         """Like `consume`, but `handler` gets a list of up to `batch_size` consecutive records of one partition."""
-        await self._consume(topics, group, handler, dict(options), lists=True)
+        await self._consume("consume_batches", topics, group, handler, dict(options))
 
     async def _consume(
-        self, topics: Topics, group: str, handler: Handler, options: dict[str, Any], *, lists: bool
+        self, method: str, topics: Topics, group: str, handler: Handler, options: dict[str, Any]
     ) -> None:
-        core, handling = self._cores.get(), take_handling(options, lists=lists)
+        core, handling = self._cores.get(), take_handling(method, options)
+        encoder = self._cores.output_encoder if method == "transform" else None
         caller = LoopCaller(core)
-        consumer = Consumer(core.connection, caller, topics, group, handling, self._cores.pauses(group), **options)
+        consumer = Consumer(
+            core.connection, caller, topics, group, handling, self._cores.pauses(group), encoder, **options
+        )
         await caller.serve(partial(consume, consumer, handler), consumer.stop)
 
     def read(self, topic: str, **options: Unpack[ReadOptions]) -> AsyncGenerator[Record]:
@@ -124,16 +135,12 @@ class Client:
         topics: Topics,
         *,
         group: str,
-        transactional_id: str,
         handler: Callable[[Record], Awaitable[Iterable[Output]]],
+        transactional_id: str | None = None,
         **options: Unpack[ConsumeOptions],
     ) -> None:
         """Like `consume`, but write what `handler` returns exactly once, in a transaction with the group's offsets."""
-        check_names("transform", options, ConsumeOptions)
-        core = self._cores.get()
-        caller = LoopCaller(core)
-        consumer = Consumer(core.connection, caller, topics, group, **options)
-        await caller.serve(Transformer(consumer, self._cores.encoder, transactional_id, handler).run, consumer.stop)
+        await self._consume("transform", topics, group, handler, {"name": transactional_id or "", **options})
 
     async def work(
         self,
@@ -162,7 +169,7 @@ class Client:
         *,
         fifo: bool = False,
         partitions: int = 1,
-        give_up_after: float | None = None,
+        give_up_after: Duration | None = None,
         settings: Mapping[str, str] | None = None,
         keep_existing: bool = False,
     ) -> None:
@@ -205,7 +212,7 @@ class Client:
 
         stop_on_signals(cores.stop_at_signal, applies, cores.is_running, signal.default_int_handler)
 
-    async def close(self, timeout: float | None = None) -> None:
+    async def close(self, timeout: Duration | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
 
         After `timeout` seconds, or else the client's `close_timeout`, it gives up as the blocking client does.
@@ -221,9 +228,17 @@ class Client:
         await self.close()
 
 
-async def _add(core: Core, outgoing: Outgoing) -> asyncio.Future[Published]:
+async def _add(core: Core, outgoing: Outgoing) -> LoopResult:
+    if isinstance(outgoing, Traced):
+        try:
+            traced = await _add(core, outgoing[:])
+        except BaseException as error:
+            outgoing.end(error)
+            raise
+        traced._trace(outgoing.end)
+        return traced
     result = core.outbox.add(outgoing)
-    future: asyncio.Future[Published] = await asyncio.wrap_future(result) if type(result) is Admission else result
+    future: LoopResult = await asyncio.wrap_future(result) if type(result) is Admission else result
     return future
 
 
@@ -231,11 +246,13 @@ async def _read(reader: Reader, stop: Stop) -> AsyncGenerator[Record]:
     try:
         while (item := await reader.next()) is not None:
             if not isinstance(item, list):
-                await call_any(reader.notify, item)
+                await call_any(item)
                 continue
             for record in item:
                 if stop.is_set():
+                    reader.check_complete()
                     return
                 yield record
+        reader.check_complete()
     finally:
         reader.close()

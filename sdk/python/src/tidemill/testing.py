@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ._blocking import Client
+from ._durations import Duration, seconds
 from ._options import ConnectOptions
 
 __all__ = ["Cluster", "cluster"]
@@ -36,12 +37,13 @@ class Cluster:
 
 
 @contextmanager
-def cluster(*flags: str, timeout: float = 120.0) -> Iterator[Cluster]:
+def cluster(*flags: str, timeout: Duration = 120.0) -> Iterator[Cluster]:
     """Run `tidemill up` with one bookie on free loopback ports, and delete its data at the end of the block.
 
     The binary is TIDEMILL_BIN, or `tidemill` on the PATH. `flags` are further arguments, such as "--secure" or
     "--brokers=2". Raises RuntimeError with the cluster's log if it is not ready within `timeout` seconds.
     """
+    timeout = seconds(timeout)
     defaults = dict.fromkeys(["--listen", "--http", "--kafka"], "127.0.0.1:0")
     defaults |= {"--bookies": "1", "--sqs": "off", "--amqp": "off", "--schema-registry": "off"}
     given = {flag.partition("=")[0] for flag in flags}
