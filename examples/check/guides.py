@@ -97,7 +97,7 @@ def transfer(program: Program) -> None:
     for topic in ("bank-orders", "debits", "credits"):
         program.cluster.cli("topic", "create", topic, "--partitions=1")
     program.produce("bank-orders", "1:alice bob 500")
-    with program.start(program.server, "transfer-0"):
+    with program.start(program.server):
         written = program.cluster.cli("consume", "debits", "credits", "--max=2", "--output=%t %k %v")
     expect(written, "debits alice 500", "credits bob 500")
 
