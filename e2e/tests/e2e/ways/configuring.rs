@@ -242,7 +242,11 @@ fn check_queue(server: &Server, name: &str, expected: &Settings) -> Result<()> {
 
 fn by_cli(server: &Server, command: &str, flag: &str, all: Settings) -> Result<Settings> {
     let flags: Vec<String> = all.iter().map(|(key, value)| format!("--{flag}={key}={value}")).collect();
-    server.cli(&format!("{command} {}", flags.join(" ")), "").map(|_| all)
+    let mut line = format!("{command} {}", flags.join(" "));
+    if command.starts_with("queue create") {
+        line = line.replace("--set=queue.topics", "--topic");
+    }
+    server.cli(&line, "").map(|_| all)
 }
 
 /// The settings that have one of `names`, under that name and under their own.

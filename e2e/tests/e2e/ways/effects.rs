@@ -64,7 +64,10 @@ fn run(server: &Server, name: &str, probe: &Probe) -> Result<()> {
     }
     if probe.is_shared {
         let stored = server.cli(&format!("consume {name} --until-end"), "")?.lines().count();
-        ensure!(stored == probe.sent.len() * Protocol::ALL.len(), "the topic has only {stored} records");
+        // A send is meant for the queue alone, so its duplicate is not stored.
+        let sends = [Protocol::Send, Protocol::ShortSend, Protocol::Sqs].len();
+        let expected = probe.delivered.len() * sends + probe.sent.len() * (Protocol::ALL.len() - sends);
+        ensure!(stored == expected, "the topic has {stored} records instead of {expected}");
     }
     Ok(())
 }
@@ -72,11 +75,11 @@ fn run(server: &Server, name: &str, probe: &Probe) -> Result<()> {
 /// `removed` is the value of the probe's counter.
 fn follow(server: &Server, name: &str, probe: &Probe, protocol: Protocol, removed: &mut usize) -> Result<()> {
     let body = |letter: char| format!("{letter}{:02}", protocol as u8);
-    let mut accepted = 0;
+    let (mut accepted, may_refuse) = (0, probe.refused_by.contains(&protocol));
     for body in probe.sent.chars().map(body) {
-        match protocol.write(server, name, &body, probe.has_key.then_some(&body)) {
+        match protocol.write(server, name, &body, probe.has_key.then_some(&body), may_refuse) {
             Ok(()) => accepted += 1,
-            Err(_) if probe.refused_by.contains(&protocol) => {}
+            Err(_) if may_refuse => {}
             Err(error) => return Err(error),
         }
     }

@@ -59,7 +59,14 @@ impl Protocol {
     ];
 
     /// Writes one message to the queue or topic `name`. It fails unless the broker confirms the message.
-    pub(super) fn write(self, server: &Server, name: &str, body: &str, key: Option<&str>) -> Result<()> {
+    pub(super) fn write(
+        self,
+        server: &Server,
+        name: &str,
+        body: &str,
+        key: Option<&str>,
+        may_refuse: bool,
+    ) -> Result<()> {
         let post = |path: &str, body: &str| {
             let response = server.post(path, key, body)?;
             ensure!(response["failed"] == 0, "{response}");
@@ -109,7 +116,11 @@ impl Protocol {
             Self::Sqs => server.sqs(name, &format!("SendMessage&MessageBody={body}")),
             Self::Sns => server.sns(&format!("to-{name}"), &format!("Publish&Message={body}")),
             Self::Kafka => through_kafka(server, name, body),
-            Self::Produce => server.cli(&format!("produce {name}"), &format!("{body}\n")).map(drop),
+            Self::Produce => {
+                // The producer waits for room in a full queue until its timeout.
+                let timeout = if may_refuse { " --delivery-timeout=2s" } else { "" };
+                server.cli(&format!("produce {name}{timeout}"), &format!("{body}\n")).map(drop)
+            }
         }
     }
 }
