@@ -5,6 +5,7 @@ import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.function.Consumer;
 import java.util.function.IntConsumer;
 import java.util.function.LongConsumer;
@@ -45,6 +46,14 @@ record Arguments(JsonObject fields) {
     return has(name)
         ? fields.getAsJsonArray(name).asList().stream().mapToInt(JsonElement::getAsInt).toArray()
         : new int[0];
+  }
+
+  /** Returns one item of a list of numbers, unless it is null or absent. */
+  OptionalLong item(String name, int index) {
+    var items = fields.getAsJsonArray(name);
+    return index < items.size() && !items.get(index).isJsonNull()
+        ? OptionalLong.of(items.get(index).getAsLong())
+        : OptionalLong.empty();
   }
 
   void ifText(String name, Consumer<String> action) {

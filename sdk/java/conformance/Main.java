@@ -20,8 +20,11 @@ public final class Main {
     var roles = new Roles(client, arguments);
     // Only halt can replace the exit code 143 that the JVM has after SIGTERM.
     Thread main = Thread.currentThread();
-    boolean subscribes = arguments.text("role").matches("consume|work|transform");
-    var onSigterm = new Thread(subscribes ? () -> stop(roles, main) : () -> exit(roles, 0));
+    boolean canFail =
+        arguments.text("role").matches("consume|work|transform")
+            || arguments.flag("until_end")
+            || arguments.has("until_ms");
+    var onSigterm = new Thread(canFail ? () -> stop(roles, main) : () -> exit(roles, 0));
     Runtime.getRuntime().addShutdownHook(onSigterm);
     new Event("ready").print();
     try {
@@ -42,7 +45,7 @@ public final class Main {
     }
   }
 
-  /** Leaves the exit to the main thread, which learns how the subscription has ended. */
+  /** Leaves the exit to the main thread, which learns how the subscription or read has ended. */
   private static void stop(Roles roles, Thread main) {
     roles.close();
     try {

@@ -10,6 +10,7 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.ReentrantLock;
@@ -30,19 +31,26 @@ final class Publishing {
     this.arguments = arguments;
   }
 
-  void run(BufferedReader input) throws IOException {
-    if (arguments.has("flood_queue")) {
+  void run(BufferedReader input) throws IOException, InterruptedException {
+    if (arguments.flag("atomic")) {
+      publishAtomic(input.lines().map(Arguments::parse).toList());
+      return;
+    } else if (arguments.has("flood_queue")) {
       new Thread(this::flood).start();
     }
     for (String line = input.readLine(); line != null && !closing; line = input.readLine()) {
       var item = Arguments.parse(line);
-      Number id = item.fields().get("id").getAsNumber();
       gate.lock();
       try {
         var result = write(message(item));
         Arrays.fill(buffer, (byte) '#');
-        result.whenComplete((written, failure) -> report(id, written, failure));
-        started++;
+        if (!arguments.flag("unobserved")) {
+          result.whenComplete((written, failure) -> {
+            report(item, written, failure);
+            reported.release();
+          });
+          started++;
+        }
       } catch (IllegalStateException closed) {
         rethrowUnlessClosing(closed);
       } finally {
@@ -51,15 +59,16 @@ final class Publishing {
     }
   }
 
-  /** Closes the client with the time limit, and writes every result before the event "closed". */
-  synchronized void closeWithLimit() {
+  /** Closes the client with any time limit, and writes every result before the event "closed". */
+  synchronized void closeAndReport() {
     if (closing) {
       return;
     }
     closing = true;
     boolean ok = true;
     try {
-      client.closeWithin(Duration.ofMillis(arguments.number("close_timeout_ms", 0)));
+      client.closeWithin(
+          Duration.ofMillis(arguments.number("close_timeout_ms", Integer.MAX_VALUE)));
     } catch (TidemillException error) {
       System.err.println(error.getMessage());
       ok = false;
@@ -72,6 +81,16 @@ final class Publishing {
     closing = true;
     client.close();
     awaitResults();
+  }
+
+  private void publishAtomic(List<Arguments> items) throws InterruptedException {
+    var messages = items.stream().map(this::message).toList();
+    try {
+      var results = client.publishAtomic(arguments.text("topic"), messages).iterator();
+      items.forEach(item -> report(item, results.next(), null));
+    } catch (TidemillException error) {
+      items.forEach(item -> report(item, null, error));
+    }
   }
 
   private void awaitResults() {
@@ -111,6 +130,7 @@ final class Publishing {
     System.arraycopy(text, 0, buffer, 0, text.length);
     Arrays.fill(buffer, text.length, size, (byte) ' ');
     Message message = Message.of(buffer).key(item.text("key"));
+    item.ifText("idempotency_key", message::idempotencyKey);
     if (arguments.has("partition")) {
       message.partition(arguments.number("partition", 0));
     }
@@ -125,8 +145,8 @@ final class Publishing {
         : client.publishAsync(arguments.text("topic"), message);
   }
 
-  private void report(Number id, Written written, Throwable failure) {
-    var event = new Event("result").with("id", id);
+  private void report(Arguments item, Written written, Throwable failure) {
+    var event = new Event("result").with("id", item.fields().get("id").getAsNumber());
     if (failure == null) {
       event.with("outcome", "written");
       event.with("partition", written.partition()).with("offset", written.offset());
@@ -135,6 +155,5 @@ final class Publishing {
       event.with("outcome", error.outcomeUnknown() ? "unknown" : "not_written").with(error);
     }
     event.print();
-    reported.release();
   }
 }

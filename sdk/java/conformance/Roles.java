@@ -4,22 +4,18 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.protobuf.ByteString;
 import dev.tidemill.Client;
-import dev.tidemill.ConsumeOptions;
 import dev.tidemill.Job;
-import dev.tidemill.Message;
 import dev.tidemill.QueueOptions;
 import dev.tidemill.RecordReader;
 import dev.tidemill.Subscription;
 import dev.tidemill.TidemillException;
 import dev.tidemill.TopicOptions;
-import dev.tidemill.Transformation;
 import dev.tidemill.WorkOptions;
 import io.grpc.StatusRuntimeException;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.time.Duration;
-import java.util.List;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 import tidemill.v1.CommitRequest;
@@ -52,7 +48,7 @@ final class Roles {
       case "consume" -> await(() -> consuming.consume(input));
       case "read" -> read();
       case "work" -> await(() -> client.work(workOptions(), this::handleJob));
-      case "transform" -> await(this::transform);
+      case "transform" -> await(consuming::transform);
       case "errors" -> errors();
       case "bench" -> new Benchmarks(client, arguments).bench();
       case "bench_work" -> new Benchmarks(client, arguments).benchWork(workOptions());
@@ -62,8 +58,8 @@ final class Roles {
 
   void close() {
     unlessClosed(() -> closed = true);
-    if (arguments.has("close_timeout_ms")) {
-      publishing.closeWithLimit();
+    if (arguments.has("close_timeout_ms") || arguments.flag("unobserved")) {
+      publishing.closeAndReport();
     } else {
       publishing.close();
     }
@@ -136,18 +132,6 @@ final class Roles {
       script.fail();
     }
     new Event("handled").with(job).print();
-  }
-
-  private Subscription transform() {
-    return client.transform(
-        consuming.inGroup(ConsumeOptions.topics(arguments.text("from"))),
-        arguments.text("transactional_id"),
-        record -> {
-          byte[] value = record.value();
-          Message copy =
-              (value == null ? Message.tombstone() : Message.of(value)).key(record.key());
-          return List.of(new Transformation.Output(arguments.text("to"), copy));
-        });
   }
 
   private void errors() throws IOException {

@@ -33,6 +33,6 @@ compile_and_test() {
     # Checkstyle requires the comments. Doclint's "missing" group would also require a tag for every parameter and result.
     javac "${quick[@]/#/-J}" --release 25 -Xlint:all -Xdoclint:all,-missing -Werror \
         -cp "$path" -d "$dir/test-classes" "${sources[@]}"
-    java "${quick[@]}" -cp "$dir/test-classes:$path" org.junit.platform.console.ConsoleLauncher execute \
+    java "${quick[@]}" -Dbasedir="$sdk" -cp "$dir/test-classes:$path" org.junit.platform.console.ConsoleLauncher execute \
         --disable-banner --disable-ansi-colors --fail-if-no-tests --scan-classpath "$dir/test-classes"
 }

@@ -20,19 +20,19 @@ public final class Transfer {
         new Output("credits", Message.of(cents).key(fields[1])));
   }
 
-  static void transfer(Client client, String name) throws InterruptedException {
+  static void transfer(Client client) throws InterruptedException {
     var options = ConsumeOptions.topics("bank-orders").group("transfers");
-    client.transform(options, name, Transfer::split).await();
+    client.transform(options, Transfer::split).await();
   }
 
-  /** Takes the server and the transactional id. */
+  /** Takes the server. */
   public static void main(String[] args) throws InterruptedException {
-    if (args.length != 2) {
-      throw new IllegalArgumentException("usage: Transfer SERVER ID");
+    if (args.length == 0) {
+      throw new IllegalArgumentException("usage: Transfer SERVER");
     }
     try (var client = Client.connect(new Settings().server(args[0]))) {
       Runtime.getRuntime().addShutdownHook(new Thread(client::close));
-      transfer(client, args[1]);
+      transfer(client);
     }
   }
 }

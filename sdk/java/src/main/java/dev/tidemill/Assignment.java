@@ -1,19 +1,26 @@
 package dev.tidemill;
 
+import java.util.List;
 import tidemill.v1.FailedRecord;
+import tidemill.v1.GivenUpInput;
 import tidemill.v1.PartitionAction;
 import tidemill.v1.PartitionAssignment;
 import tidemill.v1.PartitionDelivery;
 import tidemill.v1.PartitionUpdate;
+import tidemill.v1.RefusedOutput;
 import tidemill.v1.ResumedAssignment;
 
 /**
  * One period in which a consumer reads a partition. The consumer's monitor guards its fields,
  * except that those of a turn belong to that turn while the assignment is busy.
+ *
+ * <p>Its own monitor makes keeping outputs and advancing the progress one step. Only the turn and
+ * the holder of the consumer's monitor take it, so neither can wait behind a third thread.
  */
 final class Assignment {
   final long id;
   final TopicPartition source;
+  final Outputs outputs = new Outputs();
   private final PartitionAssignment assigned;
 
   // The state of the turns.
@@ -27,6 +34,11 @@ final class Assignment {
   Deadline listDue;
   boolean backOff;
   boolean deadLetterDue;
+  // Whether the program has yet to choose the start.
+  boolean starting;
+  // The start that it has chosen and the broker does not know yet, or -1.
+  long seek = -1;
+  private RefusedOutput refused;
   // Only the turn writes it, and the stream's thread reads it at any time.
   volatile long processed = -1;
   // The position of the last record that the broker has made a dead letter.
@@ -47,6 +59,7 @@ final class Assignment {
 
   // It gets the deliveries. While a turn outlives its stream, that turn keeps the earlier backlog.
   private volatile Backlog incoming;
+  private long start;
   private long received;
   private long reported = -1;
   private int failures;
@@ -59,6 +72,8 @@ final class Assignment {
     id = assigned.getId();
     source = new TopicPartition(assigned.getTopic(), assigned.getPartition());
     committed = assigned.getOffset();
+    start = assigned.getOffset();
+    refused = assigned.hasRefused() ? assigned.getRefused() : null;
     backlog = new Backlog(source);
     incoming = backlog;
   }
@@ -111,8 +126,53 @@ final class Assignment {
     deadLetterDue = false;
   }
 
-  ResumedAssignment resumed() {
-    long position = Math.max(processed, assigned.getOffset());
+  /** Returns the offset at which it has started. */
+  long start() {
+    return start;
+  }
+
+  /** Continues at the start that the program has chosen, and returns the update that says so. */
+  PartitionUpdate takeSeek() {
+    start = seek;
+    seek = -1;
+    processed = start;
+    reported = start;
+    received = start;
+    committed = Math.min(committed, start);
+    rewinds++;
+    dropRecords();
+    return PartitionUpdate.newBuilder().setAssignment(id).setSeek(start).build();
+  }
+
+  /** Returns why the broker has refused an output of this record, once, or else null. */
+  TidemillException takeRefusal(long position) {
+    if (refused == null || refused.getOffset() != position) {
+      return null;
+    }
+    retry = Retry.after(position, Math.max(0, refused.getAttempt() - 1));
+    var error = TidemillException.from(refused.getError());
+    refused = null;
+    return error;
+  }
+
+  /** Passes a record, together with the outputs of its call. */
+  synchronized void passWithOutputs(long position) {
+    outputs.keepStaged(position);
+    processed = position + 1;
+  }
+
+  /** Passes a record as a dead letter, unless it has been passed already. */
+  synchronized void passAs(GivenUpInput letter) {
+    if (letter.getOffset() >= processed) {
+      outputs.keep(letter);
+      processed = letter.getOffset() + 1;
+    }
+  }
+
+  /** The broker makes a transformation repeat what this covers and the group has not committed. */
+  synchronized ResumedAssignment resumed() {
+    outputs.clear();
+    long position = Math.max(processed, start);
     var resumed = ResumedAssignment.newBuilder().setId(id).setGrant(assigned.getGrant());
     resumed.setProcessed(position).setReceived(Math.max(received, position));
     return resumed.setRevoked(revoked).build();
@@ -145,9 +205,16 @@ final class Assignment {
     return failures > 0 || processed > reported;
   }
 
-  /** Returns the progress and failures since the last update. */
-  PartitionUpdate.Builder takeUpdate() {
+  /** Adds the progress, outputs and failures since the last update to a list of updates. */
+  synchronized void takeUpdates(PartitionAction action, List<PartitionUpdate> updates) {
     var update = PartitionUpdate.newBuilder().setAssignment(id);
+    List<PartitionUpdate.Builder> parts = outputs.take();
+    for (int i = 0; i < parts.size(); i++) {
+      if (i > 0) {
+        updates.add(update.build());
+      }
+      update = parts.get(i).setAssignment(id);
+    }
     reported = processed;
     // Before the first delivery, the broker would refuse any offset.
     if (reported >= 0) {
@@ -162,6 +229,6 @@ final class Assignment {
       update.setFailed(failed);
       failed = null;
     }
-    return update;
+    updates.add(update.setAction(action).build());
   }
 }

@@ -7,6 +7,7 @@ import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.function.Consumer;
 import tidemill.v1.ConsumedGap;
+import tidemill.v1.GivenUpInput;
 import tidemill.v1.PartitionDelivery;
 
 /**
@@ -88,6 +89,11 @@ final class Backlog {
       }
     }
     return cursor != null;
+  }
+
+  /** Returns the dead letter that the open delivery asks for, or null. */
+  GivenUpInput pendingLetter() {
+    return cursor == null ? null : cursor.pendingLetter();
   }
 
   /** Returns the first unprocessed record, or null if the open delivery has no more. */

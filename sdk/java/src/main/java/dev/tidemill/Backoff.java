@@ -45,6 +45,13 @@ final class Backoff {
     return Math.max(next(), error.retryAfter().toMillis());
   }
 
+  /** Continues as if this many delays had passed. */
+  void skip(int delays) {
+    for (int i = 0; i < delays && delayMs < LAST_MS; i++) {
+      next();
+    }
+  }
+
   void reset() {
     delayMs = FIRST_MS;
   }

@@ -2,6 +2,7 @@ package dev.tidemill;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.OptionalLong;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 
@@ -23,6 +24,8 @@ final class Calls {
   private final Tally tally;
   private final Handler<Received> single;
   private final Handler<List<Received>> lists;
+  private final Transformation transformation;
+  private final ConsumeOptions.AssignedCallback onAssigned;
   private final ConsumeOptions.ErrorCallback onError;
   // Null unless the program has set it.
   private final Integer maxAttempts;
@@ -32,10 +35,13 @@ final class Calls {
       Signal signal,
       ConsumeOptions options,
       Handler<Received> single,
-      Handler<List<Received>> lists) {
+      Handler<List<Received>> lists,
+      Transformation transformation) {
     this.signal = signal;
     this.single = single;
     this.lists = lists;
+    this.transformation = transformation;
+    onAssigned = options.onAssigned;
     tally = services.tally();
     notices = options.notices.clearingInterrupts();
     onError = options.onError;
@@ -51,14 +57,43 @@ final class Calls {
 
   static Calls ofRecords(
       Services services, Signal signal, ConsumeOptions options, Handler<Received> handler) {
-    return new Calls(services, signal, options, handler, null);
+    return new Calls(services, signal, options, handler, null, null);
   }
 
   static Calls ofLists(
       Services services, Signal signal, ConsumeOptions options, Handler<List<Received>> handler) {
     // A handler may change any list that it gets, for example to sort it.
     Handler<Received> single = record -> handler.handle(new ArrayList<>(List.of(record)));
-    return new Calls(services, signal, options, single, handler);
+    return new Calls(services, signal, options, single, handler, null);
+  }
+
+  static Calls ofOutputs(
+      Services services, Signal signal, ConsumeOptions options, Transformation transformation) {
+    return new Calls(services, signal, options, null, null, transformation);
+  }
+
+  boolean transforms() {
+    return transformation != null;
+  }
+
+  boolean choosesStart() {
+    return onAssigned != null;
+  }
+
+  /**
+   * Asks the program where a partition starts, instead of at this offset.
+   *
+   * @throws CompletionException if the consumer must stop
+   */
+  long start(TopicPartition source, long offset) {
+    try {
+      OptionalLong chosen = onAssigned.start(source.topic(), source.partition(), offset);
+      return Checks.range("start of " + source, chosen.orElse(offset), 0, Long.MAX_VALUE);
+    } catch (Exception thrown) {
+      throw new CompletionException(thrown);
+    } finally {
+      Thread.interrupted();
+    }
   }
 
   /**
@@ -67,14 +102,22 @@ final class Calls {
    *
    * @throws VirtualMachineError if the handler does
    */
-  Throwable call(Received record) {
-    return call(single, record, 1);
+  Throwable call(Assignment assignment, Received record) {
+    if (transformation == null) {
+      return call(single, record, 1);
+    }
+    TidemillException refusal = assignment.takeRefusal(record.position());
+    if (refusal != null) {
+      tally.handlerFailures.increment();
+      return refusal;
+    }
+    return call(input -> assignment.outputs.stage(input, transformation.apply(input)), record, 1);
   }
 
   /** The same for consecutive records, which are several only for a batch handler. */
-  Throwable call(List<Received> records) {
+  Throwable call(Assignment assignment, List<Received> records) {
     return records.size() == 1
-        ? call(records.get(0))
+        ? call(assignment, records.get(0))
         : call(lists, new ArrayList<>(records), records.size());
   }
 
@@ -120,7 +163,7 @@ final class Calls {
 
   private <T> Throwable call(Handler<T> handler, T item, int records) {
     try {
-      handler.handle(item);
+      HandlerWrites.call(handler, item);
       if (!signal.cancelled()) {
         tally.handled.add(records);
       }

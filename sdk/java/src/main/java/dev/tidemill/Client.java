@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
@@ -20,7 +21,7 @@ public final class Client implements AutoCloseable {
   private final Services services;
   private final Outbox outbox;
   private final long timeoutMs;
-  private final Supplier<String> tracer;
+  private final Intake intake;
   private final long closeTimeoutMs;
   private final Lifecycle lifecycle;
 
@@ -28,10 +29,10 @@ public final class Client implements AutoCloseable {
     connection = new Connection(settings);
     stubs = new Stubs(connection);
     timeoutMs = settings.deliveryTimeout.toMillis();
-    tracer = settings.traceparent;
     closeTimeoutMs = settings.closeTimeoutMs;
     services = new Services(stubs, new Tally(), new Pauses());
     outbox = new Outbox(stubs, timeoutMs, services.tally());
+    intake = new Intake(outbox, settings);
     lifecycle = new Lifecycle(connection, outbox);
   }
 
@@ -73,9 +74,22 @@ public final class Client implements AutoCloseable {
    * quick, and must not wait for another future of this client.
    */
   public CompletableFuture<Written> publishAsync(String topic, Message message) {
-    var destination = new Destination(Checks.notEmpty("topic", topic), false, message.partition);
-    var record = message.toRecord(traceparent(message));
-    return outbox.add(destination, record, record.getHeadersCount());
+    return intake.publish(topic, message);
+  }
+
+  /**
+   * Publishes all records or none, also across partitions, and waits until they are durable. They
+   * are not ordered with other pending records. An interrupt ends only the wait.
+   *
+   * @param messages 1 to 100,000 records, with at most 16 MiB in total
+   * @return where each of them is stored
+   * @throws TidemillException if none is written. After an {@linkplain
+   *     TidemillException#outcomeUnknown unknown outcome}, which is never retried, all may be.
+   */
+  public List<Written> publishAtomic(String topic, List<Message> messages)
+      throws InterruptedException {
+    Outbox.requireMayWait();
+    return intake.publishAtomic(topic, messages);
   }
 
   /** Sends a message to a queue, and otherwise behaves like {@link #publish}. */
@@ -86,12 +100,15 @@ public final class Client implements AutoCloseable {
 
   /** Sends a message to a queue, and otherwise behaves like {@link #publishAsync}. */
   public CompletableFuture<Written> sendAsync(String queue, Message message) {
-    var destination = new Destination(Checks.notEmpty("queue", queue), true, Message.ANY_PARTITION);
-    var outgoing = message.toOutgoing(traceparent(message));
-    return outbox.add(destination, outgoing, outgoing.getHeadersCount());
+    return intake.send(queue, message);
   }
 
-  /** Waits until the futures of all earlier records are complete. Only they report failures. */
+  /**
+   * Waits until the futures of all earlier records are complete.
+   *
+   * @throws TidemillException if a write has failed since the last flush, and the program has not
+   *     waited for its future, asked for its result or attached a callback
+   */
   public void flush() throws InterruptedException {
     Outbox.requireMayWait();
     outbox.flush();
@@ -111,9 +128,8 @@ public final class Client implements AutoCloseable {
   public Subscription consume(ConsumeOptions options, Handler<Received> handler) {
     Objects.requireNonNull(handler, "handler");
     options.checkForConsumer(false);
-    return lifecycle.start(signal ->
-        new GroupConsumer(
-            services, signal, options, Calls.ofRecords(services, signal, options, handler)));
+    return startConsumer(
+        options, null, signal -> Calls.ofRecords(services, signal, options, handler));
   }
 
   /**
@@ -126,9 +142,8 @@ public final class Client implements AutoCloseable {
   public Subscription consumeBatches(ConsumeOptions options, Handler<List<Received>> handler) {
     Objects.requireNonNull(handler, "handler");
     options.checkForConsumer(true);
-    return lifecycle.start(signal ->
-        new GroupConsumer(
-            services, signal, options, Calls.ofLists(services, signal, options, handler)));
+    return startConsumer(
+        options, null, signal -> Calls.ofLists(services, signal, options, handler));
   }
 
   /**
@@ -148,7 +163,7 @@ public final class Client implements AutoCloseable {
   /**
    * Starts to read a topic without a group. It commits nothing.
    *
-   * @throws IllegalArgumentException if the options have an offset but no partition
+   * @throws IllegalArgumentException if the options contradict each other
    */
   public RecordReader read(ReadOptions options) {
     return lifecycle.open(new Scan(services, options));
@@ -170,17 +185,22 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Starts to transform records exactly once: the outputs and the group's offsets are committed in
-   * one transaction. Each instance needs its own transactional id, and keeps it across restarts. A
-   * second instance with the same id ends the first with {@code PRODUCER_FENCED}.
+   * Starts a consumer that transforms records exactly once: the broker commits the outputs, the
+   * dead letters and the group's offsets in one transaction. An output that its topic refuses for
+   * its size, key or schema is a failure of its input.
+   *
+   * @throws IllegalArgumentException if the options contradict each other, or have {@code
+   *     atMostOnce} or {@code onAssigned}
    */
+  public Subscription transform(ConsumeOptions options, Transformation function) {
+    return startTransformation(options, null, function);
+  }
+
+  /** The same with a transactional id, which is only the default for the member's name. */
   public Subscription transform(
       ConsumeOptions options, String transactionalId, Transformation function) {
     Checks.notEmpty("transactionalId", transactionalId);
-    Objects.requireNonNull(function, "function");
-    options.checkForTransformation();
-    return lifecycle.start(
-        signal -> new Transformer(services, signal, options, transactionalId, function));
+    return startTransformation(options, transactionalId, function);
   }
 
   /** Creates a topic with the default configuration, unless it exists with enough partitions. */
@@ -234,7 +254,8 @@ public final class Client implements AutoCloseable {
    * disconnects. It can be called more than once and from a shutdown hook, but not from a handler
    * or callback. It has no time limit unless {@link Settings#closeTimeout} sets one.
    *
-   * @throws TidemillException with {@code DEADLINE_EXCEEDED} if it reaches that limit
+   * @throws TidemillException with {@code DEADLINE_EXCEEDED} if it reaches that limit, or for a
+   *     failed write as {@link #flush} does
    */
   @Override
   public void close() {
@@ -252,8 +273,18 @@ public final class Client implements AutoCloseable {
     lifecycle.close(Deadline.in(Checks.timeLimit("timeout", timeout)));
   }
 
-  private String traceparent(Message message) {
-    return message.traced() ? null : tracer.get();
+  private Subscription startTransformation(
+      ConsumeOptions options, String defaultName, Transformation function) {
+    Objects.requireNonNull(function, "function");
+    options.checkForTransformation();
+    return startConsumer(
+        options, defaultName, signal -> Calls.ofOutputs(services, signal, options, function));
+  }
+
+  private Subscription startConsumer(
+      ConsumeOptions options, String defaultName, Function<Signal, Calls> calls) {
+    return lifecycle.start(
+        signal -> new GroupConsumer(services, signal, options, defaultName, calls.apply(signal)));
   }
 
   private void retry(Supplier<?> request) {

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Objects;
+import java.util.OptionalLong;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import java.util.regex.PatternSyntaxException;
@@ -24,7 +25,6 @@ public final class ConsumeOptions {
 
   final ConsumeRequest.Builder request =
       ConsumeRequest.newBuilder()
-          .setReportRevocations(true)
           .setReportFailures(true)
           .setAllowRenewal(true)
           .setRevokeTimeoutMs(REVOKE_TIMEOUT_MS);
@@ -34,6 +34,7 @@ public final class ConsumeOptions {
   boolean atMostOnce;
   boolean cancelOnLoss;
   // These are null until they are set.
+  AssignedCallback onAssigned;
   String deadLetterTopic;
   Integer maxAttempts;
   private Long giveUpAfterMs;
@@ -168,6 +169,15 @@ public final class ConsumeOptions {
     return this;
   }
 
+  /**
+   * Chooses where each newly assigned partition starts, for example at a position from your
+   * database. The callback runs like a handler of that partition, before its first record.
+   */
+  public ConsumeOptions onAssigned(AssignedCallback callback) {
+    onAssigned = Objects.requireNonNull(callback, "callback");
+    return this;
+  }
+
   /** Sets what happens when the handler throws. By default it is logged and retried. */
   public ConsumeOptions onError(ErrorCallback callback) {
     onError = Objects.requireNonNull(callback, "callback");
@@ -198,20 +208,18 @@ public final class ConsumeOptions {
     return Objects.requireNonNullElse(batchWaitMs, DEFAULT_BATCH_WAIT_MS);
   }
 
-  ConsumeRequest toRequest() {
+  /** Returns the start of a consumer's stream, without its resumption. The name may be null. */
+  ConsumeStreamStart.Builder toStart(String defaultName) {
     Checks.notEmpty("group", request.getGroup());
-    String given = name == null && !request.getInstance().isEmpty() ? request.getInstance() : name;
-    return request.clone().setMemberName(Texts.name(given)).build();
-  }
-
-  /** Returns the start of a consumer's stream, without its resumption. */
-  ConsumeStreamStart toStart() {
+    String given = name == null ? defaultName : name;
+    if (given == null && !request.getInstance().isEmpty()) {
+      given = request.getInstance();
+    }
     return ConsumeStreamStart.newBuilder()
-        .setConsume(toRequest())
+        .setConsume(request.clone().setMemberName(Texts.name(given)))
         .setDeadLetterTopic(Objects.requireNonNullElse(deadLetterTopic, ""))
         .setGiveUpAfterMs(Objects.requireNonNullElse(giveUpAfterMs, 0L))
-        .setMaxAttempts(Objects.requireNonNullElse(maxAttempts, 0))
-        .build();
+        .setMaxAttempts(Objects.requireNonNullElse(maxAttempts, 0));
   }
 
   /** Throws unless the options fit together, and fit a handler of lists or of single records. */
@@ -234,12 +242,8 @@ public final class ConsumeOptions {
   }
 
   void checkForTransformation() {
-    Checks.that(concurrency == null, "concurrency does not apply to transform");
-    Checks.that(deadLetterTopic == null, "deadLetterTopic does not apply to transform");
-    Checks.that(maxAttempts == null, "maxAttempts does not apply to transform");
-    Checks.that(giveUpAfterMs == null, "giveUpAfter does not apply to transform");
     Checks.that(!atMostOnce, "atMostOnce does not apply to transform");
-    Checks.that(!cancelOnLoss, "cancelOnLoss does not apply to transform");
+    Checks.that(onAssigned == null, "onAssigned does not apply to transform");
     checkForConsumer(false);
   }
 
@@ -267,6 +271,16 @@ public final class ConsumeOptions {
     SKIP,
     /** Ends the consumer with the handler's exception, without committing the record. */
     STOP
+  }
+
+  /** Chooses where a partition starts. */
+  @FunctionalInterface
+  public interface AssignedCallback {
+    /**
+     * Returns the {@linkplain Received#position position} of the first record to handle, or nothing
+     * to start at this offset, which is the group's. Whatever it throws ends the consumer.
+     */
+    OptionalLong start(String topic, int partition, long offset) throws Exception;
   }
 
   /** Sees each failure of a handler. */

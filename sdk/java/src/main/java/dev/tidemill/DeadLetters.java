@@ -1,6 +1,7 @@
 package dev.tidemill;
 
 import io.grpc.StatusRuntimeException;
+import tidemill.v1.GivenUpInput;
 import tidemill.v1.PublishDeadLetterRequest;
 
 /** Copies the records that a consumer gives up to its dead-letter topic. */
@@ -42,6 +43,13 @@ final class DeadLetters {
       Log.warn("cannot copy " + record + " to " + topic + ": " + error.getMessage());
       return error;
     }
+  }
+
+  /** Returns the letter that the broker writes in a transformation's transaction. */
+  GivenUpInput letter(Received record, Retry retry) {
+    Log.warn("giving " + record + " up to the dead-letter topic " + topic + ": " + retry.error);
+    var letter = GivenUpInput.newBuilder().setOffset(record.position()).setAttempts(retry.attempts);
+    return letter.setRejected(retry.rejected).setError(retry.error).build();
   }
 
   static void logGone(TopicPartition source, long position) {

@@ -4,10 +4,13 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.protobuf.ByteString;
 import java.util.List;
+import java.util.Set;
 import tidemill.v1.Common;
 
 /** What a topic's record and a queue's message have in common when a handler receives them. */
 public abstract sealed class Delivery permits Received, Job {
+  private static final Set<String> TRACE = Set.of(Message.TRACEPARENT, "tracestate", "baggage");
+
   final ByteString key;
   final ByteString value;
   final List<Common.Header> headers;
@@ -53,5 +56,12 @@ public abstract sealed class Delivery permits Received, Job {
   public String traceparent() {
     byte[] header = header(Message.TRACEPARENT);
     return header == null ? null : new String(header, UTF_8);
+  }
+
+  /** Returns its headers of W3C's trace context and baggage. */
+  List<Common.Header> traceHeaders() {
+    return headers.isEmpty()
+        ? List.of()
+        : headers.stream().filter(header -> TRACE.contains(header.getKey())).toList();
   }
 }

@@ -2,6 +2,7 @@ package dev.tidemill;
 
 import tidemill.v1.Common;
 import tidemill.v1.ConsumedGap;
+import tidemill.v1.GivenUpInput;
 import tidemill.v1.PartitionDelivery;
 import tidemill.v1.RedrivenRecord;
 
@@ -28,6 +29,11 @@ final class DeliveryCursor {
     }
     var gap = ConsumedGap.newBuilder().setTopic(source.topic()).setPartition(source.partition());
     return gap.setGap(delivery.getGap()).build();
+  }
+
+  /** Returns the dead letter that a transformation must send back, or null. */
+  GivenUpInput pendingLetter() {
+    return delivery.hasPendingLetter() ? delivery.getPendingLetter() : null;
   }
 
   /** Returns the offset after the last one that the delivery covers. */

@@ -23,11 +23,6 @@ record Destination(String name, boolean queue, int partition) {
   static final int MAX_REQUEST_RECORDS = 10_000;
   static final int MAX_BATCH_RECORDS = 32_768;
 
-  /** Returns whether a Publish request that holds this much has room for another record. */
-  static boolean fits(int records, long bytes, int nextBytes) {
-    return records == 0 || records < MAX_REQUEST_RECORDS && bytes + nextBytes <= MAX_REQUEST_BYTES;
-  }
-
   /** Returns the topic or queue, without a partition. */
   Destination whole() {
     return partition == Message.ANY_PARTITION

@@ -76,7 +76,7 @@ final class Dispatcher {
     startRunner();
   }
 
-  /** Starts the turns that have waited for a confirmation. */
+  /** Starts the turns that have waited for a confirmation, or for the transport. */
   void startRunners() {
     for (int waiting = ready.size(); waiting > 0; waiting--) {
       startRunner();
@@ -156,6 +156,7 @@ final class Dispatcher {
     }
     var assignment = new Assignment(assigned);
     assignment.paused = paused(assignment.source);
+    assignment.starting = calls.choosesStart();
     assignments.put(assignment.id, assignment);
     bySource.put(assignment.source, assignment);
     schedule(assignment);
@@ -177,7 +178,10 @@ final class Dispatcher {
   void schedule(Assignment assignment) {
     if (assignment.busy || assignment.ended || !stream.online) {
       return;
-    } else if (assignment.revoked) {
+    } else if (assignment.seek >= 0) {
+      updates.seek(assignment);
+    }
+    if (assignment.revoked) {
       // The assignment ends when the broker reports that the release need not be repeated.
       hold(assignment, PartitionAction.PARTITION_ACTION_RELEASE);
       return;
@@ -221,7 +225,7 @@ final class Dispatcher {
       Threads.run(() -> writeDeadLetter(assignment));
     } else if (!backlog.undecoded() && assignment.listDue != null && !assignment.listDue.passed()) {
       setTimer(assignment, assignment.listDue);
-    } else if (backlog.undecoded() || backlog.size() > 0) {
+    } else if (backlog.undecoded() || backlog.size() > 0 || assignment.starting) {
       assignment.queued = true;
       ready.add(assignment);
       startRunner();
@@ -294,7 +298,7 @@ final class Dispatcher {
       unreadable.clear();
       return new Task(() -> failures.forEach(calls.notices::unreadable), () -> {});
     }
-    while (!ready.isEmpty() && !signal.stopped() && stream.sure()) {
+    while (!ready.isEmpty() && !signal.stopped() && stream.sure() && !stream.congested) {
       Assignment assignment = ready.remove();
       assignment.queued = false;
       if (assignment.active()) {
@@ -312,7 +316,8 @@ final class Dispatcher {
   private void finishTurn(Assignment assignment, long before) {
     long deliveredTo = assignment.backlog.deliveredTo();
     // The end of a delivery frees its room in the window, so the broker should learn of it now.
-    if (before <= deliveredTo && deliveredTo <= assignment.processed && assignment.unreported()) {
+    boolean delivered = before <= deliveredTo && deliveredTo <= assignment.processed;
+    if (delivered && assignment.unreported() || assignment.outputs.full()) {
       updates.hurry(false);
     }
     finish(assignment);

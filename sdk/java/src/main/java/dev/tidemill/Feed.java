@@ -15,12 +15,17 @@ import tidemill.v1.MessagesGrpc;
 final class Feed implements ClientResponseObserver<ConsumeStreamRequest, ConsumeStreamResponse> {
   // The stream's window limits its records, so this only limits its other responses.
   private static final int AHEAD = 1024;
+  // The window does not limit outputs, because they can be much larger than their inputs.
+  private static final long MAX_UNSENT_BYTES = 16 << 20;
 
   private final Signal signal;
   private final ArrayDeque<ConsumeStreamResponse> responses = new ArrayDeque<>();
   private ClientCallStreamObserver<ConsumeStreamRequest> call;
   private boolean sending = true;
+  // What was sent since the transport was last ready for more.
+  private long unsentBytes;
   private boolean closed;
+  private boolean completed;
   private TidemillException error;
 
   private Feed(Signal signal) {
@@ -71,8 +76,23 @@ final class Feed implements ClientResponseObserver<ConsumeStreamRequest, Consume
   void send(ConsumeStreamRequest request) {
     synchronized (signal) {
       if (sending && !closed) {
+        unsentBytes = (call.isReady() ? 0 : unsentBytes) + request.getSerializedSize();
         call.onNext(request);
       }
+    }
+  }
+
+  /** Returns whether too many requests wait for the transport. The signal wakes when that ends. */
+  boolean congested() {
+    synchronized (signal) {
+      return unsentBytes > MAX_UNSENT_BYTES && sending && !closed && !call.isReady();
+    }
+  }
+
+  /** Returns whether the broker has ended the stream with OK, unless it was cancelled before. */
+  boolean completed() {
+    synchronized (signal) {
+      return completed;
     }
   }
 
@@ -99,6 +119,7 @@ final class Feed implements ClientResponseObserver<ConsumeStreamRequest, Consume
   public void beforeStart(ClientCallStreamObserver<ConsumeStreamRequest> stream) {
     call = stream;
     stream.disableAutoRequestWithInitial(AHEAD);
+    stream.setOnReadyHandler(signal::wake);
   }
 
   @Override
@@ -118,7 +139,10 @@ final class Feed implements ClientResponseObserver<ConsumeStreamRequest, Consume
 
   @Override
   public void onCompleted() {
-    end(null);
+    synchronized (signal) {
+      completed = !closed;
+      end(null);
+    }
   }
 
   private void end(TidemillException failure) {

@@ -30,17 +30,16 @@ final class GroupConsumer implements Runnable {
   // The error of the last accepted stream that has ended during the stop, or null.
   private TidemillException failedStop;
 
-  GroupConsumer(Services services, Signal signal, ConsumeOptions options, Calls calls) {
+  GroupConsumer(
+      Services services, Signal signal, ConsumeOptions options, String defaultName, Calls calls) {
     this.services = services;
     this.signal = signal;
     this.calls = calls;
-    streamStart = options.toStart();
+    streamStart = options.toStart(defaultName).setTransform(calls.transforms()).build();
     reopening = new Reopening(options.waitForCreation, services.tally());
     updates = new Updates(signal, stream);
     dispatcher = new Dispatcher(signal, options, services.pauses(), calls, updates, stream);
-    membership =
-        new Membership(
-            signal, stream, dispatcher, updates, services.tally(), calls.deadLetters != null);
+    membership = new Membership(signal, stream, dispatcher, updates, services.tally(), calls);
   }
 
   @Override
@@ -106,7 +105,8 @@ final class GroupConsumer implements Runnable {
   /** Waits for the backoff. Returns false if the consumer has stopped and needs no stream. */
   private boolean awaitNextStream(TidemillException error) {
     long delayMs = 0;
-    if (membership.confirmed()) {
+    // The topic of a transformation's output can be missing on a confirmed stream.
+    if (membership.confirmed() && !reopening.awaitsCreation(error)) {
       resumingUntil = Deadline.in(RESUMING_MS);
       reopening.reset();
     } else {
@@ -157,7 +157,8 @@ final class GroupConsumer implements Runnable {
     while (!done.getAsBoolean() && !feed.ended()) {
       for (var response = feed.poll(); response != null; response = feed.poll()) {
         membership.apply(response);
-        if (response.getDeliveriesCount() > 0) {
+        if ((calls.transforms() ? response.getCommittedCount() : response.getDeliveriesCount())
+            > 0) {
           reopening.reset();
         }
       }
@@ -166,10 +167,18 @@ final class GroupConsumer implements Runnable {
       if (report != null && report.passed()) {
         updates.flush(feed::send);
       }
+      if (stream.congested != feed.congested()) {
+        stream.congested = !stream.congested;
+        dispatcher.startRunners();
+      }
       Deadline due = nextDue();
       signal.await(
           due == null ? Signal.FOREVER_MS : due.remainingMillis() + 1,
-          () -> done.getAsBoolean() || feed.ready() || !Objects.equals(due, nextDue()));
+          () ->
+              done.getAsBoolean()
+                  || feed.ready()
+                  || stream.congested != feed.congested()
+                  || !Objects.equals(due, nextDue()));
     }
   }
 

@@ -72,7 +72,14 @@ final class Lifecycle {
     synchronized (this) {
       if (!closed) {
         Deadline grace = Deadline.in(GRACE_MS);
-        failure = finished ? null : cancel(running, grace);
+        failure = outbox.unobserved.take();
+        if (!finished) {
+          TidemillException unobserved = failure;
+          failure = cancel(running, grace);
+          if (unobserved != null) {
+            failure.addSuppressed(unobserved);
+          }
+        }
         disconnected.cancel();
         connection.close(grace);
         ExitFlush.remove(outbox);

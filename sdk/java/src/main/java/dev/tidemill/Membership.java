@@ -1,10 +1,13 @@
 package dev.tidemill;
 
+import static dev.tidemill.TidemillException.requireSupport;
+
 import com.google.protobuf.ByteString;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import tidemill.v1.ConsumeStreamResponse;
+import tidemill.v1.LossReason;
 import tidemill.v1.Resumption;
 
 /**
@@ -21,7 +24,7 @@ final class Membership {
   private final Dispatcher dispatcher;
   private final Updates updates;
   private final Tally tally;
-  private final boolean hasDeadLetterTopic;
+  private final Calls calls;
   private final Map<Long, Assignment> assignments;
   private ByteString token = ByteString.EMPTY;
   private long streams;
@@ -33,13 +36,13 @@ final class Membership {
       Dispatcher dispatcher,
       Updates updates,
       Tally tally,
-      boolean hasDeadLetterTopic) {
+      Calls calls) {
     this.signal = signal;
     this.stream = stream;
     this.dispatcher = dispatcher;
     this.updates = updates;
     this.tally = tally;
-    this.hasDeadLetterTopic = hasDeadLetterTopic;
+    this.calls = calls;
     assignments = dispatcher.assignments;
   }
 
@@ -75,7 +78,7 @@ final class Membership {
     }
     for (Assignment assignment : known(response.getLostList())) {
       if (!assignment.released()) {
-        Log.warn("lost " + assignment.source + ", so its uncommitted records are delivered again");
+        logLoss(assignment, response.getLossReasonsList());
       }
       dispatcher.end(assignment);
     }
@@ -112,16 +115,17 @@ final class Membership {
     signal.wake();
   }
 
-  private static void require(boolean supported, String ability) {
-    if (!supported) {
-      String text = "the broker cannot " + ability + ": " + TidemillException.UPGRADE;
-      throw TidemillException.local("UNSUPPORTED", false, text);
-    }
+  private static void logLoss(Assignment assignment, List<LossReason> reasons) {
+    String text = "lost " + assignment.source + ", so its uncommitted records are delivered again";
+    var reason = reasons.stream().filter(loss -> loss.getAssignment() == assignment.id).findFirst();
+    Log.warn(text + reason.map(loss -> ": " + loss.getReason()).orElse(""));
   }
 
   private void accepted(ConsumeStreamResponse first) {
-    require(first.getResumable(), "resume consumers");
-    require(first.getGivesUp() || !hasDeadLetterTopic, "give records up by time");
+    requireSupport(first.getSupportsModes() || !calls.transforms(), "transform records");
+    requireSupport(first.getResumable(), "resume consumers");
+    requireSupport(first.getGivesUp() || calls.deadLetters == null, "give records up by time");
+    requireSupport(first.getSupportsModes() || !calls.choosesStart(), "start at a chosen offset");
     stream.online = true;
     for (Assignment assignment : assignments.values()) {
       updates.watch(assignment);
@@ -143,6 +147,8 @@ final class Membership {
         dispatcher.schedule(assignment);
       }
     }
+    tally.published.add(response.getCommittedOutputs());
+    tally.deadLetters.add(response.getCommittedDeadLetters());
     for (var commit : response.getCommittedList()) {
       Assignment assignment = assignments.get(commit.getAssignment());
       if (assignment != null) {
@@ -155,7 +161,8 @@ final class Membership {
   private void noteDeadLetter(Assignment assignment, long position) {
     if (position > assignment.lastDeadLetter) {
       assignment.lastDeadLetter = position;
-      tally.deadLetters.increment();
+      // A transformation counts its dead letters when they are committed.
+      tally.deadLetters.add(calls.transforms() ? 0 : 1);
       Log.warn(
           "the broker has made position "
               + position

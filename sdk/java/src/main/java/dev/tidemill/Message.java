@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import tidemill.v1.Common;
 import tidemill.v1.OutgoingMessage;
 
@@ -22,6 +23,7 @@ public final class Message {
   private long timestampMs;
   private OutgoingMessage.Builder queueOptions;
   int partition = ANY_PARTITION;
+  String idempotencyKey;
 
   private Message(ByteString value) {
     this.value = value;
@@ -73,6 +75,33 @@ public final class Message {
     return header(TRACEPARENT, traceparent);
   }
 
+  /**
+   * Returns a copy that also has a trace's headers, except those that it has already. A message
+   * with its own {@code traceparent} gets none of them.
+   */
+  public Message withTrace(Map<String, String> trace) {
+    var copy = new Message(value);
+    copy.headers.addAll(headersWith(textHeaders(trace)));
+    copy.key = key;
+    copy.timestampMs = timestampMs;
+    copy.queueOptions = queueOptions == null ? null : queueOptions.clone();
+    copy.partition = partition;
+    copy.idempotencyKey = idempotencyKey;
+    return copy;
+  }
+
+  /**
+   * For a topic: sets a key of up to 128 bytes. Publishing the same record with the same key writes
+   * nothing and returns the first one's place, for {@code dedup.window.ms} or else up to an hour.
+   * Such a record is a request of its own, so it is not ordered with other pending records.
+   */
+  public Message idempotencyKey(String key) {
+    int bytes = ByteString.copyFromUtf8(Checks.notEmpty("idempotencyKey", key)).size();
+    Checks.range("length of idempotencyKey in bytes", bytes, 1, 128);
+    idempotencyKey = key;
+    return this;
+  }
+
   /** For a topic: names the partition, whatever the key is. */
   public Message partition(int partition) {
     this.partition = (int) Checks.range("partition", partition, 0, Integer.MAX_VALUE);
@@ -110,19 +139,22 @@ public final class Message {
   }
 
   boolean traced() {
-    for (Common.Header header : headers) {
-      if (header.getKey().equals(TRACEPARENT)) {
-        return true;
-      }
-    }
-    return false;
+    return hasHeader(TRACEPARENT);
   }
 
-  /** Converts the message for a topic, and adds the traceparent unless that is null. */
-  Common.Record toRecord(String traceparent) {
-    if (queueOptions != null) {
-      throw new IllegalArgumentException("delay, ttl, priority and dedupId apply only to queues");
-    }
+  void checkForTopic() {
+    Checks.that(queueOptions == null, "delay, ttl, priority and dedupId apply only to queues");
+  }
+
+  void checkForQueue() {
+    Checks.that(
+        partition == ANY_PARTITION && timestampMs == 0 && value != null,
+        "partition, timestamp and tombstone apply only to topics");
+    Checks.that(idempotencyKey == null, "idempotencyKey applies only to topics: use dedupId");
+  }
+
+  /** Converts a checked message for a topic, with a trace as in {@link #withTrace}. */
+  Common.Record toRecord(List<Common.Header> trace) {
     var record = Common.Record.newBuilder().setTimestampMs(timestampMs);
     if (key != null) {
       record.setKey(key);
@@ -130,29 +162,41 @@ public final class Message {
     if (value != null) {
       record.setValue(value);
     }
-    if (!headers.isEmpty()) {
-      record.addAllHeaders(headers);
-    }
-    if (traceparent != null) {
-      record.addHeaders(textHeader(TRACEPARENT, traceparent));
+    if (!headers.isEmpty() || !trace.isEmpty()) {
+      record.addAllHeaders(headersWith(trace));
     }
     return record.build();
   }
 
-  /** Converts the message for a queue, and adds the traceparent unless that is null. */
-  OutgoingMessage toOutgoing(String traceparent) {
-    if (partition != ANY_PARTITION || timestampMs != 0 || value == null) {
-      throw new IllegalArgumentException("partition, timestamp and tombstone apply only to topics");
-    }
+  /** The same for a queue. */
+  OutgoingMessage toOutgoing(List<Common.Header> trace) {
     var message = queueOptions == null ? OutgoingMessage.newBuilder() : queueOptions.clone();
     if (key != null) {
       message.setKey(key);
     }
-    message.setBody(value).addAllHeaders(headers);
-    if (traceparent != null) {
-      message.addHeaders(textHeader(TRACEPARENT, traceparent));
+    return message.setBody(value).addAllHeaders(headersWith(trace)).build();
+  }
+
+  private List<Common.Header> headersWith(List<Common.Header> trace) {
+    if (trace.isEmpty() || traced()) {
+      return headers;
     }
-    return message.build();
+    var all = new ArrayList<>(headers);
+    for (Common.Header header : trace) {
+      if (!hasHeader(header.getKey())) {
+        all.add(header);
+      }
+    }
+    return all;
+  }
+
+  private boolean hasHeader(String name) {
+    for (Common.Header header : headers) {
+      if (header.getKey().equals(name)) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private OutgoingMessage.Builder queueOptions() {
@@ -160,6 +204,10 @@ public final class Message {
       queueOptions = OutgoingMessage.newBuilder();
     }
     return queueOptions;
+  }
+
+  static List<Common.Header> textHeaders(Map<String, String> texts) {
+    return texts.entrySet().stream().map(e -> textHeader(e.getKey(), e.getValue())).toList();
   }
 
   static Common.Header textHeader(String name, String value) {

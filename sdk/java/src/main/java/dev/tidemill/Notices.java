@@ -3,7 +3,6 @@ package dev.tidemill;
 import java.util.concurrent.CompletionException;
 import java.util.function.Consumer;
 import tidemill.v1.ConsumeFailure;
-import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumedGap;
 
 /**
@@ -33,13 +32,7 @@ record Notices(Consumer<ConsumedGap> onGap, Consumer<ConsumeFailure> onUnreadabl
     call(onUnreadable, failure);
   }
 
-  void report(ConsumeResponse response) {
-    response.getRecreatedTopicsList().forEach(Notices::recreated);
-    response.getGapsList().forEach(this::gap);
-    response.getFailuresList().forEach(this::unreadable);
-  }
-
-  private static <T> void call(Consumer<T> callback, T notice) {
+  static <T> void call(Consumer<T> callback, T notice) {
     try {
       callback.accept(notice);
     } catch (Exception thrown) {

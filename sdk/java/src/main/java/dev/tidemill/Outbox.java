@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import tidemill.v1.PublishRequest;
 
 /** Collects records into requests, in one lane per destination and within one memory limit. */
 final class Outbox {
@@ -18,6 +19,8 @@ final class Outbox {
   private static final long LANE_IDLE_MS = TimeUnit.MINUTES.toMillis(5);
   private static final ScopedValue<Boolean> IN_LANE = ScopedValue.newInstance();
 
+  final Unobserved unobserved = new Unobserved();
+
   private final Stubs stubs;
   private final long timeoutMs;
   private final Tally tally;
@@ -25,6 +28,7 @@ final class Outbox {
   private final Signal signal = new Signal();
   private final Room room = new Room(signal);
   private final Map<Destination, Lane> lanes = new HashMap<>();
+  private final Requests requests;
   private Deadline nextSweep = Deadline.in(LANE_IDLE_MS);
   private long unfinished;
   // The records that have failed since the outbox was last empty, and until when an exit reports
@@ -38,6 +42,7 @@ final class Outbox {
     this.tally = tally;
     this.stubs = stubs;
     this.timeoutMs = timeoutMs;
+    requests = new Requests(stubs, timeoutMs, signal, this::release);
   }
 
   /** Throws if the caller is the callback of a future, because its lane would wait for itself. */
@@ -48,37 +53,68 @@ final class Outbox {
     }
   }
 
-  CompletableFuture<Written> add(Destination destination, MessageLite item, int headers) {
-    int size = item.getSerializedSize();
-    if (size > MAX_RECORD_BYTES) {
-      String text = "the record has " + size + " bytes, over 16 MiB";
-      return CompletableFuture.failedFuture(
-          TidemillException.local("MESSAGE_TOO_LARGE", false, text));
-    }
+  /** Runs a task that completes futures, whose callbacks must not wait for the client. */
+  static void runCallbacks(Runnable task) {
+    ScopedValue.where(IN_LANE, true).run(task);
+  }
+
+  /** Adds a record to its lane, or fails its future. */
+  void add(Destination destination, MessageLite item, int headers, Write write) {
     int encoded = Batch.sizeOf(destination, item);
+    TidemillException refusal = tooLarge("record", item.getSerializedSize());
     synchronized (signal) {
-      if (signal.stopped()) {
-        throw new IllegalStateException("the client is closed");
+      if (refusal == null) {
+        refusal = admit(destination, encoded + OVERHEAD_BYTES, 1);
       }
-      TidemillException refusal = takeRoom(destination, encoded + OVERHEAD_BYTES);
-      if (refusal != null) {
-        return CompletableFuture.failedFuture(refusal);
+      if (refusal == null) {
+        Lane lane = lanes.get(destination);
+        (lane == null ? newLane(destination) : lane).add(item, encoded, headers, write);
+        return;
       }
-      Lane lane = lanes.get(destination);
-      return (lane == null ? newLane(destination) : lane).add(item, encoded, headers);
+    }
+    write.fail(refusal);
+  }
+
+  /** Adds a request that is sent by itself, or fails the futures of its records. */
+  void add(Destination destination, PublishRequest request, List<Write> writes) {
+    var sizes = request.getRecordsList().stream().map(MessageLite::getSerializedSize).toList();
+    long bytes = sizes.stream().mapToLong(size -> size).sum();
+    TidemillException refusal = tooLarge("request", bytes);
+    synchronized (signal) {
+      if (refusal == null) {
+        refusal = admit(destination, (int) bytes + sizes.size() * OVERHEAD_BYTES, sizes.size());
+      }
+      if (refusal == null) {
+        Deadline turn = Deadline.in(timeoutMs);
+        var records = new ArrayList<Pending>(sizes.size());
+        for (int i = 0; i < sizes.size(); i++) {
+          records.add(new Pending(sizes.get(i), turn, writes.get(i)));
+        }
+        requests.add(destination, request, records);
+        return;
+      }
+    }
+    for (Write write : writes) {
+      write.fail(refusal);
     }
   }
 
-  /** Waits for the records that were accepted before the call. */
+  /** Waits for the records that were accepted before the call, and reports unobserved failures. */
   void flush() throws InterruptedException {
     synchronized (signal) {
       var targets = new HashMap<Lane, Long>();
       lanes.values().forEach(lane -> targets.put(lane, lane.accepted));
+      long lastRequest = requests.accepted();
       while (abandoned
           ? !abandonedReported
-          : targets.entrySet().stream().anyMatch(t -> t.getKey().finished() < t.getValue())) {
+          : requests.finished() < lastRequest
+              || targets.entrySet().stream().anyMatch(t -> t.getKey().finished() < t.getValue())) {
         signal.wait();
       }
+    }
+    TidemillException failure = unobserved.take();
+    if (failure != null) {
+      throw failure;
     }
   }
 
@@ -103,6 +139,7 @@ final class Outbox {
       signal.stop();
       var records = new Abandoned(room.waiting(), tally);
       lanes.values().forEach(lane -> lane.abandon(records));
+      requests.abandon(records);
       return records;
     }
   }
@@ -112,7 +149,7 @@ final class Outbox {
     records.reportThoseWithoutCallbacks();
     return CompletableFuture.runAsync(
         () -> {
-          ScopedValue.where(IN_LANE, true).run(records::reportAll);
+          runCallbacks(records::reportAll);
           synchronized (signal) {
             abandonedReported = true;
             signal.wake();
@@ -135,7 +172,52 @@ final class Outbox {
   }
 
   private boolean idle() {
-    return room.waiting() == 0 && lanes.values().stream().noneMatch(lane -> lane.running);
+    return room.waiting() == 0
+        && requests.finished() == requests.accepted()
+        && lanes.values().stream().noneMatch(lane -> lane.running);
+  }
+
+  private static TidemillException tooLarge(String what, long bytes) {
+    if (bytes <= MAX_RECORD_BYTES) {
+      return null;
+    }
+    String text = "the " + what + " has " + bytes + " bytes, over 16 MiB";
+    return TidemillException.local("MESSAGE_TOO_LARGE", false, text);
+  }
+
+  /** Accepts records, or returns why they get no room. */
+  private TidemillException admit(Destination destination, int bytes, int records) {
+    if (signal.stopped()) {
+      throw new IllegalStateException("the client is closed");
+    }
+    TidemillException refusal = takeRoom(destination, bytes);
+    if (refusal == null) {
+      if (unfinished == 0) {
+        failed = 0;
+      }
+      unfinished += records;
+    }
+    return refusal;
+  }
+
+  /** Counts finished records, and frees their room. */
+  private void release(Destination destination, List<Pending> records) {
+    int bytes = 0;
+    int failures = 0;
+    for (Pending record : records) {
+      bytes += record.size + OVERHEAD_BYTES;
+      failures += record.written == null ? 1 : 0;
+    }
+    tally.published.add(records.size() - failures);
+    tally.publishFailures.add(failures);
+    synchronized (signal) {
+      unfinished -= records.size();
+      if (failures > 0) {
+        failed += failures;
+        failuresRecent = Deadline.in(ExitFlush.FLUSH_MS);
+      }
+      room.release(destination, bytes);
+    }
   }
 
   /** Returns why the record gets no room, or null. */
@@ -186,12 +268,12 @@ final class Outbox {
       sender = new Sender(stubs, destination, timeoutMs, this);
     }
 
-    CompletableFuture<Written> add(MessageLite item, int size, int headers) {
+    void add(MessageLite item, int size, int headers, Write write) {
       if (!running) {
         Threads.run(this::run);
         running = true;
       }
-      var record = new Pending(size, Deadline.in(timeoutMs));
+      var record = new Pending(size, Deadline.in(timeoutMs), write);
       Batch batch = waiting.peekLast();
       if (batch == null || !batch.fits(size, headers)) {
         batch =
@@ -205,10 +287,6 @@ final class Outbox {
         sender.batchGrown();
       }
       accepted++;
-      if (unfinished++ == 0) {
-        failed = 0;
-      }
-      return record.future;
     }
 
     /** Returns how many of the accepted records, from the first on, have complete futures. */
@@ -247,22 +325,7 @@ final class Outbox {
 
     @Override
     public void release(List<Pending> records) {
-      int bytes = 0;
-      int failures = 0;
-      for (Pending record : records) {
-        bytes += record.size + OVERHEAD_BYTES;
-        failures += record.written == null ? 1 : 0;
-      }
-      tally.published.add(records.size() - failures);
-      tally.publishFailures.add(failures);
-      synchronized (signal) {
-        unfinished -= records.size();
-        if (failures > 0) {
-          failed += failures;
-          failuresRecent = Deadline.in(ExitFlush.FLUSH_MS);
-        }
-        room.release(destination, bytes);
-      }
+      Outbox.this.release(destination, records);
     }
 
     @Override
@@ -291,7 +354,7 @@ final class Outbox {
     }
 
     private void run() {
-      ScopedValue.where(IN_LANE, true).run(sender::run);
+      runCallbacks(sender::run);
     }
   }
 }

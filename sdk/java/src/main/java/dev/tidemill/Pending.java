@@ -1,23 +1,28 @@
 package dev.tidemill;
 
-import java.util.concurrent.CompletableFuture;
-
 /**
  * A record that the client has accepted, and what the attempts to write it have shown so far. Its
- * bytes are in a {@link Batch}. Its sender's monitor guards the fields until it is finished.
+ * bytes are in its request. Its sender's monitor guards the fields until it is finished.
  */
 final class Pending {
   final int size;
   final Deadline turn;
-  final CompletableFuture<Written> future = new CompletableFuture<>();
+  final Write future;
   Written written;
   TidemillException error;
   boolean inDoubt;
   boolean finished;
 
-  Pending(int size, Deadline turn) {
+  Pending(int size, Deadline turn, Write future) {
     this.size = size;
     this.turn = turn;
+    this.future = future;
+  }
+
+  /** Returns the failure of a record that has not had its turn in time. */
+  static TidemillException expired() {
+    String text = "the delivery timeout passed before the record was sent";
+    return TidemillException.local("DEADLINE_EXCEEDED", true, text);
   }
 
   /** Returns whether a further attempt could still change the outcome. */
@@ -35,9 +40,9 @@ final class Pending {
   /** Completes the future of a finished record, which runs its callbacks. */
   void report() {
     if (written != null) {
-      future.complete(written);
+      future.succeed(written);
     } else {
-      future.completeExceptionally(error.withOutcomeUnknown(inDoubt));
+      future.fail(error.withOutcomeUnknown(inDoubt));
     }
   }
 }

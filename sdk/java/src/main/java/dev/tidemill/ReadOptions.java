@@ -18,6 +18,10 @@ public final class ReadOptions {
   Integer partition;
   Long offset;
   boolean untilEnd;
+  Long untilMs;
+  Runnable onCaughtUp;
+  // How long a read waits for progress towards its end.
+  long patienceMs = 90_000;
   Notices notices = Notices.LOGGED;
 
   private ReadOptions() {}
@@ -53,9 +57,28 @@ public final class ReadOptions {
     return this;
   }
 
-  /** Ends where the partitions end when reading starts. */
+  /**
+   * Ends where the partitions end when reading starts, and waits for the transactions that are open
+   * before that. The read is complete or it fails: with {@code DEADLINE_EXCEEDED} after waiting 90
+   * seconds for progress, and with {@code WRONG_STATE} if it or its client is closed first.
+   */
   public ReadOptions untilEnd() {
     untilEnd = true;
+    return this;
+  }
+
+  /** Like {@link #untilEnd}, but ends each partition before its first record from this time on. */
+  public ReadOptions untilTime(Instant time) {
+    untilMs = time.toEpochMilli();
+    return untilEnd();
+  }
+
+  /**
+   * Calls this once, when the program asks for the next record after all that {@link #untilEnd}
+   * would read, and then continues. Until then, the same limit of 90 seconds applies.
+   */
+  public ReadOptions onCaughtUp(Runnable callback) {
+    onCaughtUp = Objects.requireNonNull(callback, "callback");
     return this;
   }
 

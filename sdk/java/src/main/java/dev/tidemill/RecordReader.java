@@ -22,7 +22,8 @@ public final class RecordReader implements Iterable<Received>, AutoCloseable {
 
   /**
    * Returns an iterator that continues after the last record that any of them has returned. It
-   * waits for records, and ends when the reader or its client is closed.
+   * waits for records, and ends when the reader or its client is closed. A read with an end then
+   * fails, unless it is complete.
    *
    * <p>It closes the reader and throws a {@link TidemillException} after an error that no retry can
    * cure, or a {@link CancellationException} if its thread is interrupted while it waits.

@@ -26,28 +26,16 @@ final class Reopening {
     return waitForCreation && MISSING.contains(error.code());
   }
 
-  /** Waits before the next stream. The error that ended the last one may be null. */
-  void pause(Signal signal, TidemillException error) {
-    if (!signal.stopped()) {
-      signal.await(delayMs(error), signal::stopped);
-    }
-    if (!signal.stopped()) {
-      countReconnect(error);
-    }
-  }
-
-  /** Counts the stream that is opened after the wait for this error, which may be null. */
+  /** Counts the stream that is opened after the wait for this error. */
   void countReconnect(TidemillException error) {
-    if (error != null && !error.renewal()) {
+    if (!error.renewal()) {
       tally.reconnects.increment();
     }
   }
 
-  /** Returns the delay before the next request. The error of the last one may be null. */
+  /** Returns the delay before the next request, after this error of the last one. */
   long delayMs(TidemillException error) {
-    if (error == null) {
-      return backoff.next();
-    } else if (error.renewal()) {
+    if (error.renewal()) {
       return 0;
     } else if (!awaitsCreation(error)) {
       return backoff.after(error);

@@ -2,8 +2,11 @@ package dev.tidemill;
 
 import java.util.ArrayDeque;
 import java.util.HashMap;
+import java.util.List;
 import tidemill.v1.Common;
 import tidemill.v1.PublishBatchResponse;
+import tidemill.v1.PublishResponse;
+import tidemill.v1.PublishResult;
 import tidemill.v1.PublishedRun;
 import tidemill.v1.SendResponse;
 
@@ -73,6 +76,19 @@ final class Response {
       }
     }
     return response;
+  }
+
+  /** Returns the places of records that succeed or fail together, or throws their error. */
+  static List<Written> written(PublishResponse from, int records) {
+    require(from.getResultsCount() == records);
+    for (PublishResult result : from.getResultsList()) {
+      if (result.hasError()) {
+        throw TidemillException.from(result.getError());
+      }
+    }
+    return from.getResultsList().stream()
+        .map(result -> new Written(result.getPartition(), result.getOffset(), "", false))
+        .toList();
   }
 
   private void fail(int index, Common.Error error) {

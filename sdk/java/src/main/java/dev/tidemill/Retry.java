@@ -23,4 +23,13 @@ final class Retry {
   Retry(long position) {
     this.position = position;
   }
+
+  /** Continues after the attempts of earlier assignments. */
+  static Retry after(long position, int attempts) {
+    var retry = new Retry(position);
+    retry.attempts = attempts;
+    retry.failures = attempts;
+    retry.backoff.skip(attempts);
+    return retry;
+  }
 }

@@ -4,6 +4,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.BooleanSupplier;
 import tidemill.v1.ConsumeRequest;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
@@ -19,6 +20,8 @@ final class Scan {
   private final String topic;
   private final Integer only;
   private final boolean untilEnd;
+  private final Long untilMs;
+  private final long patienceMs;
   private final Notices notices;
   private final Reopening reopening;
   // For each partition: where the next stream starts, and where it ends.
@@ -27,6 +30,12 @@ final class Scan {
   private final ConsumeRequest request;
   // Only the reading thread changes it, with the signal's monitor.
   private Stream stream;
+  // It is null once it has been called.
+  private Runnable onCaughtUp;
+  // How long the reader has waited since the last delivery, and the last reason for that or null.
+  private long waitedNanos;
+  private String obstacle;
+  private boolean cutShort;
 
   Scan(Services services, ReadOptions options) {
     stubs = services.stubs();
@@ -34,6 +43,12 @@ final class Scan {
     topic = request.getTopics(0);
     only = options.partition;
     untilEnd = options.untilEnd;
+    untilMs = options.untilMs;
+    patienceMs = options.patienceMs;
+    onCaughtUp = options.onCaughtUp;
+    Checks.that(
+        onCaughtUp == null || !untilEnd,
+        "onCaughtUp cannot be combined with untilEnd or untilTime");
     notices = options.notices;
     reopening = new Reopening(false, services.tally());
     if (options.offset != null) {
@@ -56,13 +71,14 @@ final class Scan {
   void stop() {
     synchronized (signal) {
       signal.stop();
-      if (stream != null) {
+      // The remaining responses of a completed stream show whether the read is complete.
+      if (stream != null && !stream.feed.completed()) {
         stream.feed.cancel();
       }
     }
   }
 
-  /** Waits for the next record. Returns null at the end, or after a stop. */
+  /** Waits for the next record. Returns null at the end, or after a stop if it has none. */
   Received next() throws InterruptedException {
     while (!signal.stopped()) {
       Received record = stream.poll();
@@ -70,21 +86,42 @@ final class Scan {
       if (record != null) {
         return record;
       } else if (!feed.ended()) {
-        signal.awaitInterruptibly(Deadline.in(Signal.FOREVER_MS), feed::ready);
-      } else if (signal.stopped() || untilEnd && feed.error() == null) {
+        await(Signal.FOREVER_MS, feed::ready);
+      } else if (untilEnd && feed.completed()) {
         return null;
-      } else {
+      } else if (!signal.stopped()) {
         reopen(Objects.requireNonNullElseGet(feed.error(), TidemillException::streamEnded));
       }
     }
+    if (untilEnd && (cutShort || !stream.feed.completed() || stream.poll() != null)) {
+      cutShort = true;
+      String text = "the read of " + topic + " was closed before it reached its end";
+      throw TidemillException.local("WRONG_STATE", false, text);
+    }
     return null;
+  }
+
+  /** Waits for the condition or the time. It fails if that uses up the patience for an end. */
+  private void await(long millis, BooleanSupplier condition) throws InterruptedException {
+    boolean limited = untilEnd || onCaughtUp != null;
+    Deadline began = Deadline.in(0);
+    Deadline limit = limited ? new Deadline(began.plus(patienceMs).nanos() - waitedNanos) : null;
+    signal.awaitInterruptibly(Deadline.earlier(began.plus(millis), limit), condition);
+    waitedNanos += Deadline.in(0).nanos() - began.nanos();
+    if (limited && limit.passed() && !signal.stopped()) {
+      String text =
+          "the read of " + topic + " made no progress for " + patienceMs / 1000 + " seconds";
+      throw TidemillException.local(
+          "DEADLINE_EXCEEDED", true, obstacle == null ? text : text + ": " + obstacle);
+    }
   }
 
   private void reopen(TidemillException error) throws InterruptedException {
     if (!reopening.allowedAfter(error)) {
       throw error;
     }
-    signal.awaitInterruptibly(Deadline.in(reopening.delayMs(error)), signal::stopped);
+    obstacle = error.getMessage();
+    await(reopening.delayMs(error), signal::stopped);
     if (!signal.stopped()) {
       reopening.countReconnect(error);
       open();
@@ -109,10 +146,14 @@ final class Scan {
     private int nextDelivery;
     private PartitionDelivery delivery;
     private DeliveryCursor cursor;
+    private boolean accepted;
 
     Stream() {
       var start = ConsumeStreamStart.newBuilder().setConsume(resumed());
-      start.setUntilEnd(untilEnd).addAllEnds(offsets(ends));
+      start.setUntilEnd(untilEnd).addAllEnds(offsets(ends)).setReportCaughtUp(onCaughtUp != null);
+      if (untilMs != null) {
+        start.setUntilMs(untilMs);
+      }
       feed = Feed.open(stubs, signal, only == null ? start : start.addPartitions(only));
     }
 
@@ -140,6 +181,11 @@ final class Scan {
     }
 
     private void startResponse() {
+      if (!accepted && (untilMs != null || onCaughtUp != null)) {
+        String ability = untilMs == null ? "report that a read is caught up" : "read until a time";
+        TidemillException.requireSupport(response.getSupportsModes(), ability);
+      }
+      accepted = true;
       nextDelivery = 0;
       for (var assigned : response.getAssignedList()) {
         if (assigned.getRecreated()) {
@@ -170,6 +216,8 @@ final class Scan {
       var update = PartitionUpdate.newBuilder().setAssignment(id).setProcessed(cursor.end());
       feed.send(ConsumeStreamRequest.newBuilder().addUpdates(update).build());
       reopening.reset();
+      waitedNanos = 0;
+      obstacle = null;
       cursor = null;
       delivery = null;
     }
@@ -183,8 +231,17 @@ final class Scan {
           ends.remove(source.partition());
         }
       }
-      response.getFailuresList().forEach(notices::unreadable);
+      ConsumeStreamResponse finished = response;
       response = null;
+      for (var failure : finished.getFailuresList()) {
+        obstacle = TidemillException.from(failure.getError()).getMessage();
+        notices.unreadable(failure);
+      }
+      if (finished.getCaughtUp() && onCaughtUp != null) {
+        Runnable callback = onCaughtUp;
+        onCaughtUp = null;
+        Notices.call(Runnable::run, callback);
+      }
     }
   }
 }

@@ -183,8 +183,7 @@ final class Sender {
     if (count == 0) {
       return;
     }
-    String text = "the delivery timeout passed before the record was sent";
-    var error = TidemillException.local("DEADLINE_EXCEEDED", true, text);
+    var error = Pending.expired();
     List<Pending> expired = batch.records.subList(0, count);
     synchronized (signal) {
       expired.forEach(record -> record.attemptFailed(error));
@@ -356,7 +355,7 @@ final class Sender {
     }
   }
 
-  private static long attemptMs(Deadline deadline) {
+  static long attemptMs(Deadline deadline) {
     return Math.clamp(deadline.remainingMillis(), MIN_ATTEMPT_MS, Stubs.TIMEOUT_MS);
   }
 }

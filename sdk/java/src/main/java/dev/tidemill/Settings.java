@@ -28,6 +28,7 @@ public final class Settings {
   Duration deliveryTimeout = Duration.ofMinutes(2);
   long closeTimeoutMs = Signal.FOREVER_MS;
   Supplier<String> traceparent = () -> null;
+  WriteTracer tracer;
 
   /**
    * Starts from the environment variables of this process, and from the files in {@code
@@ -110,6 +111,12 @@ public final class Settings {
    */
   public Settings traceparent(Supplier<String> current) {
     traceparent = Objects.requireNonNull(current, "current");
+    return this;
+  }
+
+  /** Traces each record that is published or sent, in place of {@link #traceparent}. */
+  public Settings tracer(WriteTracer tracer) {
+    this.tracer = Objects.requireNonNull(tracer, "tracer");
     return this;
   }
 

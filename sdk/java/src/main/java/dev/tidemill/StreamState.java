@@ -8,6 +8,9 @@ final class StreamState {
   /** Until when no other member can have the partitions, so that calls may start. */
   volatile Deadline sureUntil = Deadline.in(0);
 
+  /** Whether so many outputs wait for the transport that no further turn may start. */
+  boolean congested;
+
   boolean sure() {
     return !sureUntil.passed();
   }

@@ -6,7 +6,6 @@ import io.grpc.Channel;
 import tidemill.v1.AdminGrpc;
 import tidemill.v1.MessagesGrpc;
 import tidemill.v1.QueuesGrpc;
-import tidemill.v1.TransactionsGrpc;
 
 /** Makes stubs for one request each, with its deadline. */
 record Stubs(Channel channel) {
@@ -27,10 +26,6 @@ record Stubs(Channel channel) {
 
   QueuesGrpc.QueuesStub asyncQueues(long timeoutMs) {
     return QueuesGrpc.newStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
-  }
-
-  TransactionsGrpc.TransactionsBlockingStub transactions() {
-    return TransactionsGrpc.newBlockingStub(channel).withDeadlineAfter(TIMEOUT_MS, MILLISECONDS);
   }
 
   AdminGrpc.AdminBlockingStub admin() {

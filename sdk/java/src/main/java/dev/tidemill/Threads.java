@@ -22,6 +22,8 @@ final class Threads {
       factory(Thread.ofPlatform().name("tidemill-", 1).daemon(false));
   private static final ThreadFactory VIRTUAL =
       factory(Thread.ofVirtual().name("tidemill-handler-", 1));
+  private static final ThreadFactory HANDLERS =
+      task -> VIRTUAL.newThread(HandlerWrites.collecting(task));
   // The idle platform threads wait here. A ThreadPoolExecutor would take a lock to add a thread.
   private static final SynchronousQueue<Runnable> IDLE = new SynchronousQueue<>();
   private static final long IDLE_MS = 1000;
@@ -37,14 +39,14 @@ final class Threads {
 
   /** Starts a task that calls handlers, on a virtual thread of its own. */
   static void runHandlers(Runnable task) {
-    VIRTUAL.newThread(task).start();
+    HANDLERS.newThread(task).start();
   }
 
   /**
    * Returns an executor whose virtual thread starts with the first task, and lives until shutdown.
    */
   static ExecutorService singleForHandlers() {
-    return Executors.newSingleThreadExecutor(VIRTUAL);
+    return Executors.newSingleThreadExecutor(HANDLERS);
   }
 
   /** Runs an action with a monitor, on a platform thread. An interrupt stays pending. */

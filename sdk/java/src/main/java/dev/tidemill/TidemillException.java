@@ -20,7 +20,7 @@ public final class TidemillException extends RuntimeException {
       Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER);
   private static final Set<String> DOUBTFUL_CODES =
       Set.of("OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL");
-  static final String UPGRADE = "upgrade the brokers to this library's release";
+  private static final String UPGRADE = "upgrade the brokers to this library's release";
   private static final String OLD_BROKER = "the broker does not know this method: " + UPGRADE;
 
   private final Common.Error error;
@@ -76,6 +76,13 @@ public final class TidemillException extends RuntimeException {
   static TidemillException local(String code, boolean retryable, String message) {
     var error = Common.Error.newBuilder().setCode(code).setRetryable(retryable).setMessage(message);
     return new TidemillException(error.build(), false, null);
+  }
+
+  /** Throws unless the broker's first response shows that it has this ability. */
+  static void requireSupport(boolean supported, String ability) {
+    if (!supported) {
+      throw local("UNSUPPORTED", false, "the broker cannot " + ability + ": " + UPGRADE);
+    }
   }
 
   /** Returns a failure of the library or of the protocol, after which a write is in doubt. */

@@ -2,6 +2,7 @@ package dev.tidemill;
 
 import java.util.List;
 import java.util.function.BooleanSupplier;
+import tidemill.v1.GivenUpInput;
 
 /** What a busy assignment does: a turn of handler calls, or an attempt at a dead letter. */
 final class Turns {
@@ -29,7 +30,9 @@ final class Turns {
       return;
     }
     try {
-      if (calls.batchSize == 0) {
+      if (assignment.starting) {
+        chooseStart(assignment);
+      } else if (calls.batchSize == 0) {
         handleDelivery(assignment);
       } else {
         handleList(assignment);
@@ -42,7 +45,13 @@ final class Turns {
   /** Tries once to make the first record a dead letter. The caller must not hold the monitor. */
   void writeDeadLetter(Assignment assignment) {
     Retry retry = assignment.retry;
-    TidemillException error = calls.deadLetters.write(assignment.backlog.first(), retry);
+    Received record = assignment.backlog.first();
+    TidemillException error = null;
+    if (calls.transforms()) {
+      assignment.passAs(calls.deadLetters.letter(record, retry));
+    } else {
+      error = calls.deadLetters.write(record, retry);
+    }
     if (error == null) {
       assignment.retry = null;
       processed(assignment, 1);
@@ -56,12 +65,24 @@ final class Turns {
     return assignment.active() && !signal.stopped();
   }
 
+  private void chooseStart(Assignment assignment) {
+    long start = calls.start(assignment.source, assignment.start());
+    assignment.starting = false;
+    if (start != assignment.start()) {
+      assignment.seek = start;
+    }
+  }
+
   private void handleDelivery(Assignment assignment) {
     Backlog backlog = assignment.backlog;
     // With this end, one reading of the clock for each record also covers the confirmation.
     Deadline end = Deadline.earlier(Deadline.in(TURN_MS), stream.sureUntil);
     if (backlog.size() == 0) {
       backlog.open(calls.notices::gap);
+      GivenUpInput letter = backlog.pendingLetter();
+      if (letter != null) {
+        assignment.passAs(letter);
+      }
     }
     Received record = backlog.first();
     if (!stream.sure()) {
@@ -69,7 +90,7 @@ final class Turns {
     }
     while (record != null && mayCall(assignment) && handle(assignment, record)) {
       record = backlog.first();
-      if (end.passed()) {
+      if (end.passed() || assignment.outputs.full()) {
         return;
       }
     }
@@ -108,7 +129,7 @@ final class Turns {
       return;
     }
     Throwable failure =
-        calls.cancelOnLoss ? callUntilLost(assignment, records) : calls.call(records);
+        calls.cancelOnLoss ? callUntilLost(assignment, records) : calls.call(assignment, records);
     if (cancelled(assignment)) {
       return;
     } else if (failure == null) {
@@ -130,12 +151,17 @@ final class Turns {
       return false;
     }
     Throwable failure =
-        calls.cancelOnLoss ? callUntilLost(assignment, List.of(record)) : calls.call(record);
+        calls.cancelOnLoss
+            ? callUntilLost(assignment, List.of(record))
+            : calls.call(assignment, record);
     if (cancelled(assignment) || failure != null && !skips(assignment, record, failure)) {
       return false;
     } else if (failure == null && assignment.retry != null) {
       // The cause was temporary, so the rest of a failed list is a list again.
       assignment.singlesUntil = 0;
+    }
+    if (failure == null && calls.transforms()) {
+      assignment.passWithOutputs(record.position());
     }
     assignment.retry = null;
     processed(assignment, 1);
@@ -148,7 +174,7 @@ final class Turns {
       return null;
     }
     try {
-      return calls.call(records);
+      return calls.call(assignment, records);
     } finally {
       assignment.call.end();
     }
@@ -209,7 +235,7 @@ final class Turns {
     if (!Threads.locked(signal, () -> commit(assignment, records.size()))) {
       return;
     }
-    Throwable failure = calls.call(records);
+    Throwable failure = calls.call(assignment, records);
     if (failure != null && !signal.cancelled()) {
       Received first = records.getFirst();
       report(assignment, Texts.error(failure), -1);

@@ -11,9 +11,14 @@ import tidemill.v1.PartitionUpdate;
 
 /** What a consumer has yet to report on its stream. The consumer's monitor guards it. */
 final class Updates {
+  /**
+   * The limit of a request, unless one record's outputs exceed it. Requests stay below 256 KiB,
+   * because nginx cuts a stream after 1 MiB of them, and each stream must make progress.
+   */
+  static final int REQUEST_BYTES = 248 << 10;
+
   // Half of the 100 ms within which progress must be reported.
   private static final long INTERVAL_MS = 50;
-  // Each update can have an error of 1 KiB, so this keeps a request near 1 MiB.
   private static final int MAX_PER_REQUEST = 1000;
 
   private final Signal signal;
@@ -49,7 +54,13 @@ final class Updates {
 
   /** Reports an action, together with the progress before it. */
   void act(Assignment assignment, PartitionAction action) {
-    actions.add(assignment.takeUpdate().setAction(action).build());
+    assignment.takeUpdates(action, actions);
+    hurry(false);
+  }
+
+  /** Reports the start that the program has chosen. */
+  void seek(Assignment assignment) {
+    actions.add(assignment.takeSeek());
     hurry(false);
   }
 
@@ -62,18 +73,36 @@ final class Updates {
     var updates = new ArrayList<>(actions);
     for (Assignment assignment : watched) {
       if (!assignment.ended && assignment.unreported()) {
-        updates.add(assignment.takeUpdate().build());
+        assignment.takeUpdates(PartitionAction.PARTITION_ACTION_UNSPECIFIED, updates);
       }
     }
-    for (List<PartitionUpdate> part : Lists.chunks(updates, MAX_PER_REQUEST)) {
-      var request = ConsumeStreamRequest.newBuilder().addAllUpdates(part);
-      stream.accept(request.setCommitNow(commitNow).build());
-    }
+    send(updates, stream);
     watched.removeIf(assignment -> !assignment.busy);
     actions.clear();
     urgent = false;
     commitNow = false;
     next = Deadline.in(INTERVAL_MS);
+  }
+
+  /** Sends the updates in order. One that exceeds the limit gets a request of its own. */
+  private void send(List<PartitionUpdate> updates, Consumer<ConsumeStreamRequest> stream) {
+    var request = ConsumeStreamRequest.newBuilder().setCommitNow(commitNow);
+    long bytes = 0;
+    for (PartitionUpdate update : updates) {
+      boolean fits =
+          request.getUpdatesCount() < MAX_PER_REQUEST
+              && bytes + update.getSerializedSize() <= REQUEST_BYTES;
+      if (!fits && request.getUpdatesCount() > 0) {
+        stream.accept(request.build());
+        request.clearUpdates();
+        bytes = 0;
+      }
+      request.addUpdates(update);
+      bytes += update.getSerializedSize();
+    }
+    if (request.getUpdatesCount() > 0) {
+      stream.accept(request.build());
+    }
   }
 
   /** Forgets everything, because the stream has ended. */

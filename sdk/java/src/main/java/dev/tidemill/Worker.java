@@ -229,7 +229,7 @@ final class Worker implements Runnable {
   /** Returns what the handler has thrown, or null. */
   private Throwable call(Job job) {
     try {
-      handler.handle(job);
+      HandlerWrites.call(handler, job);
       tally.handled.increment();
       return null;
     } catch (Throwable thrown) {

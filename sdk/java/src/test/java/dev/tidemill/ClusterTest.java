@@ -68,8 +68,8 @@ class ClusterTest {
     for (int i = 0; i < 8; i++) {
       results.add(client.publishAsync("compacted", Message.of("v").key(i == 5 ? null : "k" + i)));
     }
-    client.flush();
     var error = TidemillException.from(assertThrows(Exception.class, results.remove(5)::join));
+    client.flush();
     assertEquals("KEY_REQUIRED", error.code());
     assertFalse(error.outcomeUnknown());
     for (int i = 0; i < results.size(); i++) {
@@ -197,7 +197,6 @@ class ClusterTest {
     Subscription copier =
         client.transform(
             ConsumeOptions.topics("early").group("patient").waitForCreation(),
-            "patient-0",
             record -> {
               attempts.countDown();
               return List.of(new Transformation.Output("late", Message.of(record.text())));
@@ -210,10 +209,39 @@ class ClusterTest {
   }
 
   @Test
+  void aTransformationGivesUpRejectedRecordsAndRefusedOutputs() throws InterruptedException {
+    client.createTopic("raw", 1);
+    client.createTopic("raw-dead", 1);
+    client.createTopic("cooked", 2, Map.of("max.message.bytes", "10000"));
+    for (String value : List.of("a", "bad", "b", "large", "c")) {
+      client.publishAsync("raw", Message.of(value));
+    }
+    var options = ConsumeOptions.topics("raw").group("cook").deadLetterTopic("raw-dead");
+    Subscription cook =
+        client.transform(
+            options.maxAttempts(2),
+            record -> {
+              if (record.text().equals("bad")) {
+                throw new Job.Reject("cannot parse");
+              }
+              String text = record.text().equals("large") ? "x".repeat(20_000) : record.text();
+              return List.of(new Transformation.Output("cooked", Message.of(text).partition(1)));
+            });
+    try (var reader = client.read(ReadOptions.topic("cooked").partition(1))) {
+      var records = reader.iterator();
+      assertEquals("abc", records.next().text() + records.next().text() + records.next().text());
+    }
+    cook.stop();
+    cook.await();
+    assertEquals(List.of("a", "b", "c"), SharedCluster.texts(client, "cooked"));
+    assertEquals(List.of("bad", "large"), SharedCluster.texts(client, "raw-dead"));
+  }
+
+  @Test
   void aTransformationPassesTheTraceOn() throws InterruptedException {
     client.createTopic("in", 1);
     client.createTopic("out", 1);
-    client.publish("in", Message.of("x").traceparent(TRACE));
+    client.publish("in", Message.of("x").traceparent(TRACE).header("baggage", "tenant=a"));
     Subscription copier =
         client.transform(
             ConsumeOptions.topics("in").group("copier"),
@@ -224,5 +252,6 @@ class ClusterTest {
     copier.await();
     assertEquals("x!", output.text());
     assertEquals(TRACE, output.traceparent());
+    assertEquals("tenant=a", new String(output.header("baggage"), UTF_8));
   }
 }

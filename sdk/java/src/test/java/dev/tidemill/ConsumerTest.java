@@ -288,7 +288,7 @@ class ConsumerTest {
         com.google.rpc.Status.newBuilder()
             .setCode(Status.Code.FAILED_PRECONDITION.value())
             .addDetails(Any.pack(info.build()));
-    broker.consumes.take().responses().onError(StatusProto.toStatusException(status.build()));
+    broker.streams.take().fail(StatusProto.toStatusException(status.build()));
     assertEquals("FENCED_MEMBER", assertThrows(TidemillException.class, helper::await).code());
     assertEquals(0, client.counters().reconnects());
   }

@@ -13,30 +13,26 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import tidemill.v1.AcknowledgeRequest;
-import tidemill.v1.CommitTransactionRequest;
 import tidemill.v1.Common;
-import tidemill.v1.ConsumeRequest;
-import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumeStreamRequest;
 import tidemill.v1.ConsumeStreamResponse;
 import tidemill.v1.DescribeQueueRequest;
 import tidemill.v1.ExtendRequest;
 import tidemill.v1.InitPublisherRequest;
 import tidemill.v1.InitPublisherResponse;
-import tidemill.v1.InitTransactionsRequest;
 import tidemill.v1.MessagesGrpc;
-import tidemill.v1.NextTransaction;
 import tidemill.v1.PublishBatchRequest;
 import tidemill.v1.PublishBatchResponse;
 import tidemill.v1.PublishDeadLetterRequest;
 import tidemill.v1.PublishDeadLetterResponse;
+import tidemill.v1.PublishRequest;
+import tidemill.v1.PublishResponse;
 import tidemill.v1.Queue;
 import tidemill.v1.QueuesGrpc;
 import tidemill.v1.ReceiveResponse;
 import tidemill.v1.ReceiveStreamRequest;
 import tidemill.v1.ReleaseRequest;
 import tidemill.v1.SettleResponse;
-import tidemill.v1.TransactionsGrpc;
 
 /** A server on loopback that hands each request to the test, and a client of it. */
 final class FakeBroker implements AutoCloseable {
@@ -47,12 +43,11 @@ final class FakeBroker implements AutoCloseable {
   final Requests<PublishDeadLetterRequest, PublishDeadLetterResponse> deadLetters =
       new Requests<>();
   final BlockingQueue<FakeStream> streams = new LinkedBlockingQueue<>();
-  final Requests<ConsumeRequest, ConsumeResponse> consumes = new Requests<>();
+  final Requests<PublishRequest, PublishResponse> publishes = new Requests<>();
   final Requests<ReceiveStreamRequest, ReceiveResponse> credits = new Requests<>();
   final Requests<AcknowledgeRequest, SettleResponse> acknowledgements = new Requests<>();
   final Requests<ReleaseRequest, SettleResponse> releases = new Requests<>();
   final Requests<ExtendRequest, SettleResponse> extensions = new Requests<>();
-  final Requests<CommitTransactionRequest, NextTransaction> commits = new Requests<>();
   final Client client;
   volatile int maxInFlight = 4;
   volatile int firstSequence;
@@ -98,7 +93,6 @@ final class FakeBroker implements AutoCloseable {
               .directExecutor()
               .addService(new Messages())
               .addService(new Queues())
-              .addService(new Transactions())
               .build()
               .start();
     } catch (IOException failure) {
@@ -158,20 +152,8 @@ final class FakeBroker implements AutoCloseable {
     }
 
     @Override
-    public void consume(ConsumeRequest r, StreamObserver<ConsumeResponse> to) {
-      consumes.add(r, to);
-    }
-  }
-
-  private final class Transactions extends TransactionsGrpc.TransactionsImplBase {
-    @Override
-    public void initTransactions(InitTransactionsRequest r, StreamObserver<NextTransaction> to) {
-      new Call<>(r, to).reply(NextTransaction.getDefaultInstance());
-    }
-
-    @Override
-    public void commitTransaction(CommitTransactionRequest r, StreamObserver<NextTransaction> to) {
-      commits.add(r, to);
+    public void publish(PublishRequest r, StreamObserver<PublishResponse> to) {
+      publishes.add(r, to);
     }
   }
 

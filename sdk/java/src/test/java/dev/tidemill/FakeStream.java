@@ -2,6 +2,7 @@ package dev.tidemill;
 
 import com.google.protobuf.ByteString;
 import io.grpc.Status;
+import io.grpc.StatusException;
 import io.grpc.stub.StreamObserver;
 import java.util.ArrayList;
 import java.util.List;
@@ -25,6 +26,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   final CountDownLatch cancelled = new CountDownLatch(1);
   volatile ConsumeStreamStart start;
   volatile boolean commitNow;
+  volatile int largestRequest;
 
   /** How the stream ends when the client closes its side. */
   volatile Status end = Status.OK;
@@ -64,7 +66,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
   FakeStream resume() {
     var token = ByteString.copyFromUtf8("token");
     var response = ConsumeStreamResponse.newBuilder().setResumable(true).setResumeToken(token);
-    send(response.setGivesUp(!start.getDeadLetterTopic().isEmpty()));
+    send(response.setSupportsModes(true).setGivesUp(!start.getDeadLetterTopic().isEmpty()));
     return this;
   }
 
@@ -103,9 +105,13 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
     send(ConsumeStreamResponse.newBuilder().addRevoked(partition + 1));
   }
 
-  synchronized void fail(Status status) {
+  void fail(Status status) {
+    fail(status.asException());
+  }
+
+  synchronized void fail(StatusException error) {
     ended = true;
-    responses.onError(status.asException());
+    responses.onError(error);
   }
 
   synchronized List<PartitionUpdate> updates(int partition) {
@@ -140,6 +146,7 @@ final class FakeStream implements StreamObserver<ConsumeStreamRequest> {
       start = request.getStart();
       onStart.accept(this);
     }
+    largestRequest = Math.max(largestRequest, request.getSerializedSize());
     commitNow |= request.getCommitNow();
     updates.addAll(request.getUpdatesList());
     notifyAll();

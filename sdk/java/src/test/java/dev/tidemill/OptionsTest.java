@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.OptionalLong;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -66,8 +67,16 @@ class OptionsTest {
         () -> client.consume(ConsumeOptions.pattern("t.*").group("g").deadLetterTopic("t2"), none));
     assertInvalid(
         "atMostOnce", () -> client.consume(options().deadLetterTopic("d").atMostOnce(), none));
-    assertInvalid(
-        "concurrency", () -> client.transform(options().concurrency(1), "id", record -> List.of()));
+    assertInvalid("atMostOnce", () -> client.transform(options().atMostOnce(), _ -> List.of()));
+    var seeking = options().onAssigned((_, _, _) -> OptionalLong.empty());
+    assertInvalid("onAssigned", () -> client.transform(seeking, _ -> List.of()));
+    var ending = ReadOptions.topic("t").untilEnd().onCaughtUp(() -> {});
+    assertInvalid("onCaughtUp", () -> client.read(ending));
+    var keyed = Message.of("v").idempotencyKey("k");
+    assertInvalid("idempotencyKey", () -> client.sendAsync("q", keyed));
+    assertInvalid("idempotencyKey", () -> client.publishAtomic("t", List.of(keyed)));
+    var mixed = List.of(Message.of("v"), Message.of("v").partition(1));
+    assertInvalid("partition", () -> client.publishAtomic("t", mixed));
     assertInvalid(
         "cancelOnLoss", () -> client.consume(options().cancelOnLoss().atMostOnce(), none));
     var timed = options().giveUpAfter(Duration.ofHours(1));

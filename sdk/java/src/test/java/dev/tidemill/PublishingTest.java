@@ -88,12 +88,9 @@ class PublishingTest {
   }
 
   private List<String> outcomes() throws InterruptedException {
+    var outcomes = results.stream().map(result -> result.handle(PublishingTest::outcome)).toList();
     client.flush();
-    var outcomes = new ArrayList<String>();
-    for (var result : results) {
-      outcomes.add(result.handle(PublishingTest::outcome).getNow("incomplete"));
-    }
-    return outcomes;
+    return outcomes.stream().map(outcome -> outcome.getNow("incomplete")).toList();
   }
 
   private static String outcome(Written written, Throwable failure) {
@@ -238,12 +235,12 @@ class PublishingTest {
     var records = new ArrayList<Common.Record>();
     for (int kib : List.of(600, 600, 300, 700, 100, 3000, 600, 2000, 5000, 1)) {
       Common.Record record =
-          Message.of(new byte[kib << 10]).key("" + records.size()).toRecord(null);
+          Message.of(new byte[kib << 10]).key("" + records.size()).toRecord(List.of());
       int size = Batch.sizeOf(destination, record);
       if (!batches.get(batches.size() - 1).fits(size, 0)) {
         batches.add(batches.get(batches.size() - 1).next(records.size()));
       }
-      batches.get(batches.size() - 1).add(new Pending(size, Deadline.in(0)), record, 0);
+      batches.get(batches.size() - 1).add(new Pending(size, Deadline.in(0), null), record, 0);
       records.add(record);
     }
     batches.addAll(2, batches.remove(2).halves());

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Status;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CancellationException;
@@ -57,6 +58,33 @@ class RecordReaderTest {
     client.close();
     assertFalse(more.get());
     stream.cancelled.await();
+  }
+
+  @Test
+  void closingTheClientFailsAReadWithAnEnd() throws Exception {
+    var records = client.read(ReadOptions.topic("t").untilEnd()).iterator();
+    broker.streams.take().assign(1).deliver(0, 0, "a", "b");
+    assertEquals("a", records.next().text());
+    client.close();
+    assertEquals("WRONG_STATE", assertThrows(TidemillException.class, records::hasNext).code());
+  }
+
+  @Test
+  void aReadWithoutProgressFailsWithTheLastCause() throws Exception {
+    var options = ReadOptions.topic("t").untilEnd();
+    options.patienceMs = 1000;
+    var records = client.read(options).iterator();
+    broker.streams.take().fail(Status.UNAVAILABLE.withDescription("no owner"));
+    var error = assertThrows(TidemillException.class, records::hasNext);
+    assertEquals("DEADLINE_EXCEEDED", error.code());
+    assertTrue(error.getMessage().contains("no owner"), error.getMessage());
+  }
+
+  @Test
+  void aBrokerThatWouldIgnoreTheTimeIsRefused() throws Exception {
+    var records = client.read(ReadOptions.topic("t").untilTime(Instant.EPOCH)).iterator();
+    broker.streams.take().assign(1);
+    assertEquals("UNSUPPORTED", assertThrows(TidemillException.class, records::hasNext).code());
   }
 
   @Test

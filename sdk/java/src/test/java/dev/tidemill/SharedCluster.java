@@ -2,6 +2,8 @@ package dev.tidemill;
 
 import dev.tidemill.testing.TestCluster;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
@@ -27,6 +29,15 @@ final class SharedCluster implements BeforeAllCallback {
 
   static Settings settings() {
     return new Settings(Map.of()).server(server());
+  }
+
+  /** Returns the values of all records in a topic. */
+  static List<String> texts(Client client, String topic) {
+    var texts = new ArrayList<String>();
+    try (var reader = client.read(ReadOptions.topic(topic).untilEnd())) {
+      reader.forEach(record -> texts.add(record.text()));
+    }
+    return texts;
   }
 
   static Client connect() {

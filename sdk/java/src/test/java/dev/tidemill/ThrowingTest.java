@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -24,11 +23,8 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import tidemill.v1.ConsumeFailure;
-import tidemill.v1.ConsumeResponse;
 import tidemill.v1.ConsumeStreamResponse;
-import tidemill.v1.ConsumedRecord;
 import tidemill.v1.ConsumerOuterClass.Gap;
-import tidemill.v1.NextTransaction;
 import tidemill.v1.QueueMessage;
 import tidemill.v1.ReceiveResponse;
 import tidemill.v1.SettleResponse;
@@ -94,9 +90,7 @@ class ThrowingTest {
   }
 
   private void deliverInput() throws InterruptedException {
-    var response = ConsumeResponse.newBuilder().setToken(ByteString.copyFromUtf8("token"));
-    response.addRecords(ConsumedRecord.newBuilder().setTopic("t").setOffset(7));
-    broker.consumes.take().responses().onNext(response.build());
+    broker.member(1).deliver(0, 0, "a");
   }
 
   @ParameterizedTest
@@ -181,24 +175,6 @@ class ThrowingTest {
     client.consume(options, _ -> interrupted.add(Thread.interrupted()));
     broker.member(1).deliver(FakeStream.delivery(0, 1, "a").setGap(Gap.newBuilder().setTo(1)));
     assertFalse(interrupted.take());
-  }
-
-  @Test
-  void aLateInterruptDoesNotKeepATransformationFromCommitting() throws Exception {
-    var threads = new LinkedBlockingQueue<Thread>();
-    client.transform(
-        options,
-        "id",
-        _ -> {
-          threads.add(Thread.currentThread());
-          return List.of();
-        });
-    deliverInput();
-    var first = broker.commits.take();
-    threads.take().interrupt();
-    var second = broker.commits.take();
-    assertEquals(first.request(), second.request());
-    second.reply(NextTransaction.getDefaultInstance());
   }
 
   @Test

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
 import dev.tidemill.opentelemetry.Tracing;
+import io.opentelemetry.api.baggage.Baggage;
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.SpanKind;
 import io.opentelemetry.api.trace.StatusCode;
@@ -16,6 +17,7 @@ import io.opentelemetry.sdk.trace.data.SpanData;
 import io.opentelemetry.sdk.trace.export.SimpleSpanProcessor;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -76,6 +78,34 @@ class TracingTest {
     assertEquals(SpanKind.CONSUMER, consumer.getKind());
     assertEquals(StatusCode.UNSET, consumer.getStatus().getStatusCode());
     assertEquals(StatusCode.ERROR, worker.getStatus().getStatusCode());
+  }
+
+  @Test
+  void spansAndBaggagePassThroughATransformation() throws Exception {
+    var tenant = new CompletableFuture<String>();
+    try (var client = Client.connect(SharedCluster.settings().tracer(tracing))) {
+      client.createTopic("traced-in", 1);
+      client.createTopic("traced-out", 1);
+      Scope baggage = Baggage.builder().put("tenant", "a").build().makeCurrent();
+      try (baggage) {
+        publishInSpan(client, "traced-in");
+      }
+      var outputs = List.of(new Transformation.Output("traced-out", Message.of("copy")));
+      client.transform(
+          ConsumeOptions.topics("traced-in").group("traced-copier"),
+          tracing.transformation(_ -> outputs));
+      client.consume(
+          "traced-out",
+          "traced-reader",
+          tracing.records(_ -> tenant.complete(Baggage.current().getEntryValue("tenant"))));
+      assertEquals("a", tenant.get());
+    }
+    SpanData send = span("send traced-in");
+    assertEquals(SpanKind.PRODUCER, send.getKind());
+    assertEquals(span("checkout").getSpanId(), send.getParentSpanId());
+    assertEquals(send.getSpanId(), span("process traced-in").getParentSpanId());
+    assertEquals(
+        span("process traced-in").getSpanId(), span("process traced-out").getParentSpanId());
   }
 
   @Test
