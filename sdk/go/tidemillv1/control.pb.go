@@ -884,9 +884,13 @@ type TopicState struct {
 	// Number of live brokers that own its partitions. Not set in watches.
 	Brokers uint32 `protobuf:"varint,10,opt,name=brokers,proto3" json:"brokers,omitempty"`
 	// The owners of its partitions. Not set in watches, or while a partition has no owner or is moving.
-	Ownership     *TopicOwnership `protobuf:"bytes,11,opt,name=ownership,proto3" json:"ownership,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ownership *TopicOwnership `protobuf:"bytes,11,opt,name=ownership,proto3" json:"ownership,omitempty"`
+	// The topic stores no retention time, so "retention.ms" in `config` is the brokers' default.
+	HasDefaultRetention bool `protobuf:"varint,12,opt,name=has_default_retention,json=hasDefaultRetention,proto3" json:"has_default_retention,omitempty"`
+	// That default waits until the topic's queues have settled a record, and the topic has such a queue. Not set in watches.
+	WaitsForQueues bool `protobuf:"varint,13,opt,name=waits_for_queues,json=waitsForQueues,proto3" json:"waits_for_queues,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TopicState) Reset() {
@@ -994,6 +998,20 @@ func (x *TopicState) GetOwnership() *TopicOwnership {
 		return x.Ownership
 	}
 	return nil
+}
+
+func (x *TopicState) GetHasDefaultRetention() bool {
+	if x != nil {
+		return x.HasDefaultRetention
+	}
+	return false
+}
+
+func (x *TopicState) GetWaitsForQueues() bool {
+	if x != nil {
+		return x.WaitsForQueues
+	}
+	return false
 }
 
 type TopicOwnership struct {
@@ -2919,7 +2937,7 @@ const file_tidemill_v1_control_proto_rawDesc = "" +
 	"\x05field\x18\x05 \x01(\tR\x05field\x12\x18\n" +
 	"\aallowed\x18\x06 \x01(\tR\aallowed\x12\x18\n" +
 	"\achanges\x18\a \x03(\tR\achangesB\t\n" +
-	"\aoutcome\"\xfa\x03\n" +
+	"\aoutcome\"\xd8\x04\n" +
 	"\n" +
 	"TopicState\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -2936,7 +2954,9 @@ const file_tidemill_v1_control_proto_rawDesc = "" +
 	"\x18partitions_without_owner\x18\t \x01(\rR\x16partitionsWithoutOwner\x12\x18\n" +
 	"\abrokers\x18\n" +
 	" \x01(\rR\abrokers\x129\n" +
-	"\townership\x18\v \x01(\v2\x1b.tidemill.v1.TopicOwnershipR\townership\x1a9\n" +
+	"\townership\x18\v \x01(\v2\x1b.tidemill.v1.TopicOwnershipR\townership\x122\n" +
+	"\x15has_default_retention\x18\f \x01(\bR\x13hasDefaultRetention\x12(\n" +
+	"\x10waits_for_queues\x18\r \x01(\bR\x0ewaitsForQueues\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +

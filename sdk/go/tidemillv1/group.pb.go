@@ -799,6 +799,96 @@ func (x *FailingRecord) GetIsDeadLetter() bool {
 	return false
 }
 
+type SetGroupPausedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of an existing group or queue.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// True pauses it, and false resumes it.
+	Paused        bool `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupPausedRequest) Reset() {
+	*x = SetGroupPausedRequest{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupPausedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupPausedRequest) ProtoMessage() {}
+
+func (x *SetGroupPausedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupPausedRequest.ProtoReflect.Descriptor instead.
+func (*SetGroupPausedRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SetGroupPausedRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SetGroupPausedRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type SetGroupPausedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupPausedResponse) Reset() {
+	*x = SetGroupPausedResponse{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupPausedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupPausedResponse) ProtoMessage() {}
+
+func (x *SetGroupPausedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupPausedResponse.ProtoReflect.Descriptor instead.
+func (*SetGroupPausedResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{9}
+}
+
 type DeadLetterRecordRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -817,7 +907,7 @@ type DeadLetterRecordRequest struct {
 
 func (x *DeadLetterRecordRequest) Reset() {
 	*x = DeadLetterRecordRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +919,7 @@ func (x *DeadLetterRecordRequest) String() string {
 func (*DeadLetterRecordRequest) ProtoMessage() {}
 
 func (x *DeadLetterRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[8]
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +932,7 @@ func (x *DeadLetterRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRecordRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRecordRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeadLetterRecordRequest) GetGroup() string {
@@ -890,7 +980,7 @@ type DeadLetterRecordResponse struct {
 
 func (x *DeadLetterRecordResponse) Reset() {
 	*x = DeadLetterRecordResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +992,7 @@ func (x *DeadLetterRecordResponse) String() string {
 func (*DeadLetterRecordResponse) ProtoMessage() {}
 
 func (x *DeadLetterRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[9]
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1005,7 @@ func (x *DeadLetterRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRecordResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterRecordResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeadLetterRecordResponse) GetGone() bool {
@@ -944,7 +1034,7 @@ type PartitionCrashes struct {
 
 func (x *PartitionCrashes) Reset() {
 	*x = PartitionCrashes{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1046,7 @@ func (x *PartitionCrashes) String() string {
 func (*PartitionCrashes) ProtoMessage() {}
 
 func (x *PartitionCrashes) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1059,7 @@ func (x *PartitionCrashes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCrashes.ProtoReflect.Descriptor instead.
 func (*PartitionCrashes) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PartitionCrashes) GetTopicId() uint64 {
@@ -1023,7 +1113,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1125,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1138,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -1093,7 +1183,7 @@ type StartAt struct {
 
 func (x *StartAt) Reset() {
 	*x = StartAt{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1195,7 @@ func (x *StartAt) String() string {
 func (*StartAt) ProtoMessage() {}
 
 func (x *StartAt) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1208,7 @@ func (x *StartAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartAt.ProtoReflect.Descriptor instead.
 func (*StartAt) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StartAt) GetAt() isStartAt_At {
@@ -1204,7 +1294,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1306,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1319,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatRequest) GetGroup() string {
@@ -1304,7 +1394,7 @@ type HandlerReport struct {
 
 func (x *HandlerReport) Reset() {
 	*x = HandlerReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1406,7 @@ func (x *HandlerReport) String() string {
 func (*HandlerReport) ProtoMessage() {}
 
 func (x *HandlerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1419,7 @@ func (x *HandlerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandlerReport.ProtoReflect.Descriptor instead.
 func (*HandlerReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HandlerReport) GetFailures() *HandlerFailures {
@@ -1372,7 +1462,7 @@ type PartitionReport struct {
 
 func (x *PartitionReport) Reset() {
 	*x = PartitionReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1474,7 @@ func (x *PartitionReport) String() string {
 func (*PartitionReport) ProtoMessage() {}
 
 func (x *PartitionReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1487,7 @@ func (x *PartitionReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReport.ProtoReflect.Descriptor instead.
 func (*PartitionReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionReport) GetTopicId() uint64 {
@@ -1445,7 +1535,7 @@ type OwnedPartitions struct {
 
 func (x *OwnedPartitions) Reset() {
 	*x = OwnedPartitions{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1547,7 @@ func (x *OwnedPartitions) String() string {
 func (*OwnedPartitions) ProtoMessage() {}
 
 func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1560,7 @@ func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnedPartitions.ProtoReflect.Descriptor instead.
 func (*OwnedPartitions) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OwnedPartitions) GetPartitions() []*GroupPartition {
@@ -1494,7 +1584,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1596,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1609,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1564,7 +1654,7 @@ type LeaveGroupRequest struct {
 
 func (x *LeaveGroupRequest) Reset() {
 	*x = LeaveGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1666,7 @@ func (x *LeaveGroupRequest) String() string {
 func (*LeaveGroupRequest) ProtoMessage() {}
 
 func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1679,7 @@ func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupRequest.ProtoReflect.Descriptor instead.
 func (*LeaveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LeaveGroupRequest) GetGroup() string {
@@ -1642,7 +1732,7 @@ type LeaveGroupResponse struct {
 
 func (x *LeaveGroupResponse) Reset() {
 	*x = LeaveGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1744,7 @@ func (x *LeaveGroupResponse) String() string {
 func (*LeaveGroupResponse) ProtoMessage() {}
 
 func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1757,7 @@ func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupResponse.ProtoReflect.Descriptor instead.
 func (*LeaveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 type CommitOffsetsRequest struct {
@@ -1689,7 +1779,7 @@ type CommitOffsetsRequest struct {
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1791,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1804,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -1772,7 +1862,7 @@ type OffsetToCommit struct {
 
 func (x *OffsetToCommit) Reset() {
 	*x = OffsetToCommit{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1874,7 @@ func (x *OffsetToCommit) String() string {
 func (*OffsetToCommit) ProtoMessage() {}
 
 func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1887,7 @@ func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetToCommit.ProtoReflect.Descriptor instead.
 func (*OffsetToCommit) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OffsetToCommit) GetTopic() string {
@@ -1852,7 +1942,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1954,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1967,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CommitOffsetsResponse) GetResults() []*CommittedResult {
@@ -1903,7 +1993,7 @@ type CommittedResult struct {
 
 func (x *CommittedResult) Reset() {
 	*x = CommittedResult{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2005,7 @@ func (x *CommittedResult) String() string {
 func (*CommittedResult) ProtoMessage() {}
 
 func (x *CommittedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2018,7 @@ func (x *CommittedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedResult.ProtoReflect.Descriptor instead.
 func (*CommittedResult) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CommittedResult) GetTopic() string {
@@ -1978,7 +2068,7 @@ type FetchOffsetsRequest struct {
 
 func (x *FetchOffsetsRequest) Reset() {
 	*x = FetchOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2080,7 @@ func (x *FetchOffsetsRequest) String() string {
 func (*FetchOffsetsRequest) ProtoMessage() {}
 
 func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2093,7 @@ func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FetchOffsetsRequest) GetGroup() string {
@@ -2051,7 +2141,7 @@ type FetchOffsetsResponse struct {
 
 func (x *FetchOffsetsResponse) Reset() {
 	*x = FetchOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2153,7 @@ func (x *FetchOffsetsResponse) String() string {
 func (*FetchOffsetsResponse) ProtoMessage() {}
 
 func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2166,7 @@ func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FetchOffsetsResponse) GetOffsets() []*CommittedOffset {
@@ -2110,7 +2200,7 @@ type CommittedOffset struct {
 
 func (x *CommittedOffset) Reset() {
 	*x = CommittedOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2212,7 @@ func (x *CommittedOffset) String() string {
 func (*CommittedOffset) ProtoMessage() {}
 
 func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2225,7 @@ func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedOffset.ProtoReflect.Descriptor instead.
 func (*CommittedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CommittedOffset) GetTopic() string {
@@ -2202,7 +2292,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2304,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2317,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 type ListGroupsResponse struct {
@@ -2242,7 +2332,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2344,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2357,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -2288,7 +2378,7 @@ type GroupSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// "empty", "stable" or "rebalancing".
+	// "empty", "stable", "rebalancing", or "paused" once the members of a paused group have released their partitions.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// Number of members.
 	Members uint32 `protobuf:"varint,3,opt,name=members,proto3" json:"members,omitempty"`
@@ -2301,14 +2391,16 @@ type GroupSummary struct {
 	// The coordinator's address.
 	Coordinator string `protobuf:"bytes,7,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
 	// The object that manages the group, if any.
-	Claim         *GroupClaim `protobuf:"bytes,8,opt,name=claim,proto3" json:"claim,omitempty"`
+	Claim *GroupClaim `protobuf:"bytes,8,opt,name=claim,proto3" json:"claim,omitempty"`
+	// Its members get no partitions. Only SetGroupPaused changes this.
+	Paused        bool `protobuf:"varint,9,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2412,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2425,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GroupSummary) GetName() string {
@@ -2392,6 +2484,13 @@ func (x *GroupSummary) GetClaim() *GroupClaim {
 	return nil
 }
 
+func (x *GroupSummary) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 type DescribeGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -2402,7 +2501,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2513,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2526,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -2449,14 +2548,16 @@ type DescribeGroupResponse struct {
 	Declaration *GroupDeclaration `protobuf:"bytes,4,opt,name=declaration,proto3" json:"declaration,omitempty"`
 	// The dead letters that the group has written since its coordinator last moved or started, and the topics that its members
 	// report.
-	DeadLetters   []*GroupDeadLetters `protobuf:"bytes,5,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	DeadLetters []*GroupDeadLetters `protobuf:"bytes,5,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// Only Kafka's clients have used the group, so its offsets expire as in Kafka unless it is declared.
+	IsKafkaGroup  bool `protobuf:"varint,6,opt,name=is_kafka_group,json=isKafkaGroup,proto3" json:"is_kafka_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2569,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2582,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DescribeGroupResponse) GetSummary() *GroupSummary {
@@ -2519,6 +2620,13 @@ func (x *DescribeGroupResponse) GetDeadLetters() []*GroupDeadLetters {
 	return nil
 }
 
+func (x *DescribeGroupResponse) GetIsKafkaGroup() bool {
+	if x != nil {
+		return x.IsKafkaGroup
+	}
+	return false
+}
+
 // The dead letters of one group in one topic.
 type GroupDeadLetters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2532,7 +2640,7 @@ type GroupDeadLetters struct {
 
 func (x *GroupDeadLetters) Reset() {
 	*x = GroupDeadLetters{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2652,7 @@ func (x *GroupDeadLetters) String() string {
 func (*GroupDeadLetters) ProtoMessage() {}
 
 func (x *GroupDeadLetters) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2665,7 @@ func (x *GroupDeadLetters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeadLetters.ProtoReflect.Descriptor instead.
 func (*GroupDeadLetters) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GroupDeadLetters) GetTopic() string {
@@ -2587,7 +2695,7 @@ type GroupClaim struct {
 
 func (x *GroupClaim) Reset() {
 	*x = GroupClaim{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2707,7 @@ func (x *GroupClaim) String() string {
 func (*GroupClaim) ProtoMessage() {}
 
 func (x *GroupClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2720,7 @@ func (x *GroupClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClaim.ProtoReflect.Descriptor instead.
 func (*GroupClaim) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GroupClaim) GetUid() string {
@@ -2643,7 +2751,7 @@ type GroupDeclaration struct {
 
 func (x *GroupDeclaration) Reset() {
 	*x = GroupDeclaration{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2763,7 @@ func (x *GroupDeclaration) String() string {
 func (*GroupDeclaration) ProtoMessage() {}
 
 func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2776,7 @@ func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeclaration.ProtoReflect.Descriptor instead.
 func (*GroupDeclaration) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GroupDeclaration) GetClaim() *GroupClaim {
@@ -2706,7 +2814,7 @@ type GroupReset struct {
 
 func (x *GroupReset) Reset() {
 	*x = GroupReset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +2826,7 @@ func (x *GroupReset) String() string {
 func (*GroupReset) ProtoMessage() {}
 
 func (x *GroupReset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +2839,7 @@ func (x *GroupReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReset.ProtoReflect.Descriptor instead.
 func (*GroupReset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GroupReset) GetId() string {
@@ -2785,7 +2893,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2905,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2918,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GroupMember) GetId() string {
@@ -2924,13 +3032,18 @@ type GroupOffset struct {
 	Failing *FailingRecord `protobuf:"bytes,14,opt,name=failing,proto3" json:"failing,omitempty"`
 	// Redriven records wait before this offset, so no Kafka consumer can join.
 	RedrivenUntil *int64 `protobuf:"varint,15,opt,name=redriven_until,json=redrivenUntil,proto3,oneof" json:"redriven_until,omitempty"`
+	// Unread records that have used 80% of the topic's retention time or size, and are deleted next.
+	ExpiringRecords uint64 `protobuf:"varint,16,opt,name=expiring_records,json=expiringRecords,proto3" json:"expiring_records,omitempty"`
+	// Records that were deleted before the group read them. The count begins again when the coordinator moves or starts, with those
+	// that lie before `log_start`.
+	LostRecords   uint64 `protobuf:"varint,17,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3055,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3068,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GroupOffset) GetTopic() string {
@@ -3063,6 +3176,20 @@ func (x *GroupOffset) GetRedrivenUntil() int64 {
 	return 0
 }
 
+func (x *GroupOffset) GetExpiringRecords() uint64 {
+	if x != nil {
+		return x.ExpiringRecords
+	}
+	return 0
+}
+
+func (x *GroupOffset) GetLostRecords() uint64 {
+	if x != nil {
+		return x.LostRecords
+	}
+	return 0
+}
+
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -3094,7 +3221,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3233,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3246,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -3290,7 +3417,7 @@ type ResetOnce struct {
 
 func (x *ResetOnce) Reset() {
 	*x = ResetOnce{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3429,7 @@ func (x *ResetOnce) String() string {
 func (*ResetOnce) ProtoMessage() {}
 
 func (x *ResetOnce) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3442,7 @@ func (x *ResetOnce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOnce.ProtoReflect.Descriptor instead.
 func (*ResetOnce) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResetOnce) GetId() string {
@@ -3342,7 +3469,7 @@ type ExactOffsets struct {
 
 func (x *ExactOffsets) Reset() {
 	*x = ExactOffsets{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3481,7 @@ func (x *ExactOffsets) String() string {
 func (*ExactOffsets) ProtoMessage() {}
 
 func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3494,7 @@ func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExactOffsets.ProtoReflect.Descriptor instead.
 func (*ExactOffsets) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExactOffsets) GetOffsets() []*OffsetToCommit {
@@ -3391,7 +3518,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3530,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3543,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -3458,7 +3585,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3597,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3610,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OffsetChange) GetTopic() string {
@@ -3531,7 +3658,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3670,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3683,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -3574,7 +3701,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3713,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3726,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 type GroupConfig struct {
@@ -3616,8 +3743,8 @@ type GroupConfig struct {
 	SessionTimeoutMs uint32 `protobuf:"varint,5,opt,name=session_timeout_ms,json=sessionTimeoutMs,proto3" json:"session_timeout_ms,omitempty"`
 	// 100 to 3 600 000 ms. 0 means 60 s.
 	RebalanceTimeoutMs uint32 `protobuf:"varint,6,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
-	// How long an empty group keeps its offsets. 0 means no limit for a group that is or was declared, and otherwise the
-	// broker's offsets-retention-ms (7 days). The largest value, 2^63 - 1, means no limit.
+	// How long an empty group keeps its offsets. 0 means no limit, or the broker's offsets-retention-ms (7 days) for an
+	// undeclared group that only Kafka's clients use. The largest value, 2^63 - 1, means no limit.
 	OffsetsRetentionMs uint64 `protobuf:"varint,7,opt,name=offsets_retention_ms,json=offsetsRetentionMs,proto3" json:"offsets_retention_ms,omitempty"`
 	// Id of the last declared reset that was executed.
 	LastReset string `protobuf:"bytes,8,opt,name=last_reset,json=lastReset,proto3" json:"last_reset,omitempty"`
@@ -3629,7 +3756,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3768,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3781,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GroupConfig) GetMode() string {
@@ -3734,7 +3861,7 @@ type StaticAssignment struct {
 
 func (x *StaticAssignment) Reset() {
 	*x = StaticAssignment{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3873,7 @@ func (x *StaticAssignment) String() string {
 func (*StaticAssignment) ProtoMessage() {}
 
 func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3886,7 @@ func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaticAssignment.ProtoReflect.Descriptor instead.
 func (*StaticAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StaticAssignment) GetInstance() string {
@@ -3797,7 +3924,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3809,7 +3936,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3822,7 +3949,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfigureGroupRequest) GetGroup() string {
@@ -3856,7 +3983,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +3995,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4008,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ConfigureGroupResponse) GetVersion() uint64 {
@@ -3901,7 +4028,7 @@ type GetGroupConfigRequest struct {
 
 func (x *GetGroupConfigRequest) Reset() {
 	*x = GetGroupConfigRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4040,7 @@ func (x *GetGroupConfigRequest) String() string {
 func (*GetGroupConfigRequest) ProtoMessage() {}
 
 func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4053,7 @@ func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetGroupConfigRequest) GetGroup() string {
@@ -3948,7 +4075,7 @@ type GetGroupConfigResponse struct {
 
 func (x *GetGroupConfigResponse) Reset() {
 	*x = GetGroupConfigResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4087,7 @@ func (x *GetGroupConfigResponse) String() string {
 func (*GetGroupConfigResponse) ProtoMessage() {}
 
 func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4100,7 @@ func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetGroupConfigResponse) GetConfig() *GroupConfig {
@@ -4009,7 +4136,7 @@ type DeclareGroupRequest struct {
 
 func (x *DeclareGroupRequest) Reset() {
 	*x = DeclareGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[51]
+	mi := &file_tidemill_v1_group_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4021,7 +4148,7 @@ func (x *DeclareGroupRequest) String() string {
 func (*DeclareGroupRequest) ProtoMessage() {}
 
 func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[51]
+	mi := &file_tidemill_v1_group_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4034,7 +4161,7 @@ func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeclareGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{51}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeclareGroupRequest) GetGroup() string {
@@ -4084,7 +4211,7 @@ type DeclareGroupResponse struct {
 
 func (x *DeclareGroupResponse) Reset() {
 	*x = DeclareGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[52]
+	mi := &file_tidemill_v1_group_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4223,7 @@ func (x *DeclareGroupResponse) String() string {
 func (*DeclareGroupResponse) ProtoMessage() {}
 
 func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[52]
+	mi := &file_tidemill_v1_group_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4236,7 @@ func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeclareGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{52}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeclareGroupResponse) GetChanged() bool {
@@ -4140,7 +4267,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[53]
+	mi := &file_tidemill_v1_group_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4152,7 +4279,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[53]
+	mi := &file_tidemill_v1_group_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4165,7 +4292,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{53}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReleaseGroupRequest) GetGroup() string {
@@ -4201,7 +4328,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[54]
+	mi := &file_tidemill_v1_group_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4213,7 +4340,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[54]
+	mi := &file_tidemill_v1_group_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4226,7 +4353,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{54}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReleaseGroupResponse) GetDone() ReleaseDone {
@@ -4308,7 +4435,11 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x0eis_dead_letter\x18\x06 \x01(\bR\fisDeadLetterB\f\n" +
 	"\n" +
 	"_paused_msB\r\n" +
-	"\v_crashed_ms\"\xa7\x01\n" +
+	"\v_crashed_ms\"E\n" +
+	"\x15SetGroupPausedRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x18\n" +
+	"\x16SetGroupPausedResponse\"\xa7\x01\n" +
 	"\x17DeadLetterRecordRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -4415,7 +4546,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x11ListGroupsRequest\"a\n" +
 	"\x12ListGroupsResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.tidemill.v1.GroupSummaryR\x06groups\x12\x18\n" +
-	"\amissing\x18\x02 \x03(\rR\amissing\"\xef\x01\n" +
+	"\amissing\x18\x02 \x03(\rR\amissing\"\x87\x02\n" +
 	"\fGroupSummary\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -4424,15 +4555,17 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\aoffsets\x18\x05 \x01(\rR\aoffsets\x12\x1a\n" +
 	"\bassignor\x18\x06 \x01(\tR\bassignor\x12 \n" +
 	"\vcoordinator\x18\a \x01(\tR\vcoordinator\x12-\n" +
-	"\x05claim\x18\b \x01(\v2\x17.tidemill.v1.GroupClaimR\x05claim\",\n" +
+	"\x05claim\x18\b \x01(\v2\x17.tidemill.v1.GroupClaimR\x05claim\x12\x16\n" +
+	"\x06paused\x18\t \x01(\bR\x06paused\",\n" +
 	"\x14DescribeGroupRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xb7\x02\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\xdd\x02\n" +
 	"\x15DescribeGroupResponse\x123\n" +
 	"\asummary\x18\x01 \x01(\v2\x19.tidemill.v1.GroupSummaryR\asummary\x122\n" +
 	"\amembers\x18\x02 \x03(\v2\x18.tidemill.v1.GroupMemberR\amembers\x122\n" +
 	"\aoffsets\x18\x03 \x03(\v2\x18.tidemill.v1.GroupOffsetR\aoffsets\x12?\n" +
 	"\vdeclaration\x18\x04 \x01(\v2\x1d.tidemill.v1.GroupDeclarationR\vdeclaration\x12@\n" +
-	"\fdead_letters\x18\x05 \x03(\v2\x1d.tidemill.v1.GroupDeadLettersR\vdeadLetters\"B\n" +
+	"\fdead_letters\x18\x05 \x03(\v2\x1d.tidemill.v1.GroupDeadLettersR\vdeadLetters\x12$\n" +
+	"\x0eis_kafka_group\x18\x06 \x01(\bR\fisKafkaGroup\"B\n" +
 	"\x10GroupDeadLetters\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\awritten\x18\x02 \x01(\x04R\awritten\"4\n" +
@@ -4461,7 +4594,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x04away\x18\t \x01(\bR\x04away\x128\n" +
 	"\bfailures\x18\n" +
 	" \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x12\n" +
-	"\x04zone\x18\v \x01(\tR\x04zone\"\x96\x04\n" +
+	"\x04zone\x18\v \x01(\tR\x04zone\"\xe4\x04\n" +
 	"\vGroupOffset\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1c\n" +
@@ -4479,7 +4612,9 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\bfailures\x18\f \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x16\n" +
 	"\x06paused\x18\r \x01(\bR\x06paused\x124\n" +
 	"\afailing\x18\x0e \x01(\v2\x1a.tidemill.v1.FailingRecordR\afailing\x12*\n" +
-	"\x0eredriven_until\x18\x0f \x01(\x03H\x01R\rredrivenUntil\x88\x01\x01B\r\n" +
+	"\x0eredriven_until\x18\x0f \x01(\x03H\x01R\rredrivenUntil\x88\x01\x01\x12)\n" +
+	"\x10expiring_records\x18\x10 \x01(\x04R\x0fexpiringRecords\x12!\n" +
+	"\flost_records\x18\x11 \x01(\x04R\vlostRecordsB\r\n" +
 	"\v_stalled_msB\x11\n" +
 	"\x0f_redriven_until\"\xaa\x03\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
@@ -4574,8 +4709,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x18RELEASE_DONE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11RELEASE_DONE_DONE\x10\x01\x12\x17\n" +
 	"\x13RELEASE_DONE_ABSENT\x10\x02\x12\x1b\n" +
-	"\x17RELEASE_DONE_NOT_HOLDER\x10\x032\xd5\n" +
-	"\n" +
+	"\x17RELEASE_DONE_NOT_HOLDER\x10\x032\xb0\v\n" +
 	"\x06Groups\x12\\\n" +
 	"\x0fFindCoordinator\x12#.tidemill.v1.FindCoordinatorRequest\x1a$.tidemill.v1.FindCoordinatorResponse\x12N\n" +
 	"\tSubscribe\x12\x1d.tidemill.v1.SubscribeRequest\x1a\x1e.tidemill.v1.SubscribeResponse(\x010\x01\x12H\n" +
@@ -4589,7 +4723,8 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"ListGroups\x12\x1e.tidemill.v1.ListGroupsRequest\x1a\x1f.tidemill.v1.ListGroupsResponse\x12V\n" +
 	"\rDescribeGroup\x12!.tidemill.v1.DescribeGroupRequest\x1a\".tidemill.v1.DescribeGroupResponse\x12S\n" +
 	"\fResetOffsets\x12 .tidemill.v1.ResetOffsetsRequest\x1a!.tidemill.v1.ResetOffsetsResponse\x12_\n" +
-	"\x10DeadLetterRecord\x12$.tidemill.v1.DeadLetterRecordRequest\x1a%.tidemill.v1.DeadLetterRecordResponse\x12P\n" +
+	"\x10DeadLetterRecord\x12$.tidemill.v1.DeadLetterRecordRequest\x1a%.tidemill.v1.DeadLetterRecordResponse\x12Y\n" +
+	"\x0eSetGroupPaused\x12\".tidemill.v1.SetGroupPausedRequest\x1a#.tidemill.v1.SetGroupPausedResponse\x12P\n" +
 	"\vDeleteGroup\x12\x1f.tidemill.v1.DeleteGroupRequest\x1a .tidemill.v1.DeleteGroupResponse\x12Y\n" +
 	"\x0eConfigureGroup\x12\".tidemill.v1.ConfigureGroupRequest\x1a#.tidemill.v1.ConfigureGroupResponse\x12Y\n" +
 	"\x0eGetGroupConfig\x12\".tidemill.v1.GetGroupConfigRequest\x1a#.tidemill.v1.GetGroupConfigResponse\x12S\n" +
@@ -4610,7 +4745,7 @@ func file_tidemill_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_tidemill_v1_group_proto_goTypes = []any{
 	(ReleaseDone)(0),                 // 0: tidemill.v1.ReleaseDone
 	(*FindCoordinatorRequest)(nil),   // 1: tidemill.v1.FindCoordinatorRequest
@@ -4621,146 +4756,150 @@ var file_tidemill_v1_group_proto_goTypes = []any{
 	(*JoinGroupRequest)(nil),         // 6: tidemill.v1.JoinGroupRequest
 	(*GroupAssignment)(nil),          // 7: tidemill.v1.GroupAssignment
 	(*FailingRecord)(nil),            // 8: tidemill.v1.FailingRecord
-	(*DeadLetterRecordRequest)(nil),  // 9: tidemill.v1.DeadLetterRecordRequest
-	(*DeadLetterRecordResponse)(nil), // 10: tidemill.v1.DeadLetterRecordResponse
-	(*PartitionCrashes)(nil),         // 11: tidemill.v1.PartitionCrashes
-	(*AssignedPartition)(nil),        // 12: tidemill.v1.AssignedPartition
-	(*StartAt)(nil),                  // 13: tidemill.v1.StartAt
-	(*HeartbeatRequest)(nil),         // 14: tidemill.v1.HeartbeatRequest
-	(*HandlerReport)(nil),            // 15: tidemill.v1.HandlerReport
-	(*PartitionReport)(nil),          // 16: tidemill.v1.PartitionReport
-	(*OwnedPartitions)(nil),          // 17: tidemill.v1.OwnedPartitions
-	(*GroupPartition)(nil),           // 18: tidemill.v1.GroupPartition
-	(*LeaveGroupRequest)(nil),        // 19: tidemill.v1.LeaveGroupRequest
-	(*LeaveGroupResponse)(nil),       // 20: tidemill.v1.LeaveGroupResponse
-	(*CommitOffsetsRequest)(nil),     // 21: tidemill.v1.CommitOffsetsRequest
-	(*OffsetToCommit)(nil),           // 22: tidemill.v1.OffsetToCommit
-	(*CommitOffsetsResponse)(nil),    // 23: tidemill.v1.CommitOffsetsResponse
-	(*CommittedResult)(nil),          // 24: tidemill.v1.CommittedResult
-	(*FetchOffsetsRequest)(nil),      // 25: tidemill.v1.FetchOffsetsRequest
-	(*FetchOffsetsResponse)(nil),     // 26: tidemill.v1.FetchOffsetsResponse
-	(*CommittedOffset)(nil),          // 27: tidemill.v1.CommittedOffset
-	(*ListGroupsRequest)(nil),        // 28: tidemill.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),       // 29: tidemill.v1.ListGroupsResponse
-	(*GroupSummary)(nil),             // 30: tidemill.v1.GroupSummary
-	(*DescribeGroupRequest)(nil),     // 31: tidemill.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),    // 32: tidemill.v1.DescribeGroupResponse
-	(*GroupDeadLetters)(nil),         // 33: tidemill.v1.GroupDeadLetters
-	(*GroupClaim)(nil),               // 34: tidemill.v1.GroupClaim
-	(*GroupDeclaration)(nil),         // 35: tidemill.v1.GroupDeclaration
-	(*GroupReset)(nil),               // 36: tidemill.v1.GroupReset
-	(*GroupMember)(nil),              // 37: tidemill.v1.GroupMember
-	(*GroupOffset)(nil),              // 38: tidemill.v1.GroupOffset
-	(*ResetOffsetsRequest)(nil),      // 39: tidemill.v1.ResetOffsetsRequest
-	(*ResetOnce)(nil),                // 40: tidemill.v1.ResetOnce
-	(*ExactOffsets)(nil),             // 41: tidemill.v1.ExactOffsets
-	(*ResetOffsetsResponse)(nil),     // 42: tidemill.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),             // 43: tidemill.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),       // 44: tidemill.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),      // 45: tidemill.v1.DeleteGroupResponse
-	(*GroupConfig)(nil),              // 46: tidemill.v1.GroupConfig
-	(*StaticAssignment)(nil),         // 47: tidemill.v1.StaticAssignment
-	(*ConfigureGroupRequest)(nil),    // 48: tidemill.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),   // 49: tidemill.v1.ConfigureGroupResponse
-	(*GetGroupConfigRequest)(nil),    // 50: tidemill.v1.GetGroupConfigRequest
-	(*GetGroupConfigResponse)(nil),   // 51: tidemill.v1.GetGroupConfigResponse
-	(*DeclareGroupRequest)(nil),      // 52: tidemill.v1.DeclareGroupRequest
-	(*DeclareGroupResponse)(nil),     // 53: tidemill.v1.DeclareGroupResponse
-	(*ReleaseGroupRequest)(nil),      // 54: tidemill.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),     // 55: tidemill.v1.ReleaseGroupResponse
-	nil,                              // 56: tidemill.v1.GroupConfig.SettingsEntry
-	(*HandlerFailures)(nil),          // 57: tidemill.v1.HandlerFailures
-	(*Error)(nil),                    // 58: tidemill.v1.Error
+	(*SetGroupPausedRequest)(nil),    // 9: tidemill.v1.SetGroupPausedRequest
+	(*SetGroupPausedResponse)(nil),   // 10: tidemill.v1.SetGroupPausedResponse
+	(*DeadLetterRecordRequest)(nil),  // 11: tidemill.v1.DeadLetterRecordRequest
+	(*DeadLetterRecordResponse)(nil), // 12: tidemill.v1.DeadLetterRecordResponse
+	(*PartitionCrashes)(nil),         // 13: tidemill.v1.PartitionCrashes
+	(*AssignedPartition)(nil),        // 14: tidemill.v1.AssignedPartition
+	(*StartAt)(nil),                  // 15: tidemill.v1.StartAt
+	(*HeartbeatRequest)(nil),         // 16: tidemill.v1.HeartbeatRequest
+	(*HandlerReport)(nil),            // 17: tidemill.v1.HandlerReport
+	(*PartitionReport)(nil),          // 18: tidemill.v1.PartitionReport
+	(*OwnedPartitions)(nil),          // 19: tidemill.v1.OwnedPartitions
+	(*GroupPartition)(nil),           // 20: tidemill.v1.GroupPartition
+	(*LeaveGroupRequest)(nil),        // 21: tidemill.v1.LeaveGroupRequest
+	(*LeaveGroupResponse)(nil),       // 22: tidemill.v1.LeaveGroupResponse
+	(*CommitOffsetsRequest)(nil),     // 23: tidemill.v1.CommitOffsetsRequest
+	(*OffsetToCommit)(nil),           // 24: tidemill.v1.OffsetToCommit
+	(*CommitOffsetsResponse)(nil),    // 25: tidemill.v1.CommitOffsetsResponse
+	(*CommittedResult)(nil),          // 26: tidemill.v1.CommittedResult
+	(*FetchOffsetsRequest)(nil),      // 27: tidemill.v1.FetchOffsetsRequest
+	(*FetchOffsetsResponse)(nil),     // 28: tidemill.v1.FetchOffsetsResponse
+	(*CommittedOffset)(nil),          // 29: tidemill.v1.CommittedOffset
+	(*ListGroupsRequest)(nil),        // 30: tidemill.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),       // 31: tidemill.v1.ListGroupsResponse
+	(*GroupSummary)(nil),             // 32: tidemill.v1.GroupSummary
+	(*DescribeGroupRequest)(nil),     // 33: tidemill.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),    // 34: tidemill.v1.DescribeGroupResponse
+	(*GroupDeadLetters)(nil),         // 35: tidemill.v1.GroupDeadLetters
+	(*GroupClaim)(nil),               // 36: tidemill.v1.GroupClaim
+	(*GroupDeclaration)(nil),         // 37: tidemill.v1.GroupDeclaration
+	(*GroupReset)(nil),               // 38: tidemill.v1.GroupReset
+	(*GroupMember)(nil),              // 39: tidemill.v1.GroupMember
+	(*GroupOffset)(nil),              // 40: tidemill.v1.GroupOffset
+	(*ResetOffsetsRequest)(nil),      // 41: tidemill.v1.ResetOffsetsRequest
+	(*ResetOnce)(nil),                // 42: tidemill.v1.ResetOnce
+	(*ExactOffsets)(nil),             // 43: tidemill.v1.ExactOffsets
+	(*ResetOffsetsResponse)(nil),     // 44: tidemill.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),             // 45: tidemill.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),       // 46: tidemill.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),      // 47: tidemill.v1.DeleteGroupResponse
+	(*GroupConfig)(nil),              // 48: tidemill.v1.GroupConfig
+	(*StaticAssignment)(nil),         // 49: tidemill.v1.StaticAssignment
+	(*ConfigureGroupRequest)(nil),    // 50: tidemill.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),   // 51: tidemill.v1.ConfigureGroupResponse
+	(*GetGroupConfigRequest)(nil),    // 52: tidemill.v1.GetGroupConfigRequest
+	(*GetGroupConfigResponse)(nil),   // 53: tidemill.v1.GetGroupConfigResponse
+	(*DeclareGroupRequest)(nil),      // 54: tidemill.v1.DeclareGroupRequest
+	(*DeclareGroupResponse)(nil),     // 55: tidemill.v1.DeclareGroupResponse
+	(*ReleaseGroupRequest)(nil),      // 56: tidemill.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),     // 57: tidemill.v1.ReleaseGroupResponse
+	nil,                              // 58: tidemill.v1.GroupConfig.SettingsEntry
+	(*HandlerFailures)(nil),          // 59: tidemill.v1.HandlerFailures
+	(*Error)(nil),                    // 60: tidemill.v1.Error
 }
 var file_tidemill_v1_group_proto_depIdxs = []int32{
 	6,  // 0: tidemill.v1.SubscribeRequest.join:type_name -> tidemill.v1.JoinGroupRequest
-	14, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
-	19, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
+	16, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
+	21, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
 	7,  // 3: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
 	3,  // 4: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
-	12, // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
-	12, // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
-	13, // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
-	11, // 8: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
-	16, // 9: tidemill.v1.GroupAssignment.failing:type_name -> tidemill.v1.PartitionReport
-	17, // 10: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
+	14, // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
+	14, // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
+	15, // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
+	13, // 8: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
+	18, // 9: tidemill.v1.GroupAssignment.failing:type_name -> tidemill.v1.PartitionReport
+	19, // 10: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
 	3,  // 11: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
-	15, // 12: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
-	57, // 13: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
-	16, // 14: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
-	57, // 15: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
+	17, // 12: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
+	59, // 13: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
+	18, // 14: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
+	59, // 15: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
 	8,  // 16: tidemill.v1.PartitionReport.record:type_name -> tidemill.v1.FailingRecord
-	18, // 17: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
-	11, // 18: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
-	22, // 19: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
-	24, // 20: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
-	58, // 21: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
-	18, // 22: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
-	27, // 23: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
-	58, // 24: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
-	30, // 25: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
-	34, // 26: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
-	30, // 27: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
-	37, // 28: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
-	38, // 29: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
-	35, // 30: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
-	33, // 31: tidemill.v1.DescribeGroupResponse.dead_letters:type_name -> tidemill.v1.GroupDeadLetters
-	34, // 32: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
-	36, // 33: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
+	20, // 17: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
+	13, // 18: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
+	24, // 19: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
+	26, // 20: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
+	60, // 21: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
+	20, // 22: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
+	29, // 23: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
+	60, // 24: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
+	32, // 25: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
+	36, // 26: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
+	32, // 27: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
+	39, // 28: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
+	40, // 29: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
+	37, // 30: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
+	35, // 31: tidemill.v1.DescribeGroupResponse.dead_letters:type_name -> tidemill.v1.GroupDeadLetters
+	36, // 32: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
+	38, // 33: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
 	3,  // 34: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
-	12, // 35: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
-	12, // 36: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
-	12, // 37: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
-	57, // 38: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
-	57, // 39: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
+	14, // 35: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
+	14, // 36: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
+	14, // 37: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
+	59, // 38: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
+	59, // 39: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
 	8,  // 40: tidemill.v1.GroupOffset.failing:type_name -> tidemill.v1.FailingRecord
-	41, // 41: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
-	40, // 42: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
-	22, // 43: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
-	43, // 44: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
-	47, // 45: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
-	13, // 46: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
-	56, // 47: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
-	46, // 48: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	46, // 49: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
-	34, // 50: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
-	46, // 51: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	43, // 41: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
+	42, // 42: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
+	24, // 43: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
+	45, // 44: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
+	49, // 45: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
+	15, // 46: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
+	58, // 47: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
+	48, // 48: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	48, // 49: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
+	36, // 50: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
+	48, // 51: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
 	0,  // 52: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
-	34, // 53: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
+	36, // 53: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
 	1,  // 54: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
 	4,  // 55: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
 	6,  // 56: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
-	14, // 57: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
-	19, // 58: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
-	21, // 59: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
-	25, // 60: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
-	28, // 61: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
-	31, // 62: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
-	39, // 63: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
-	9,  // 64: tidemill.v1.Groups.DeadLetterRecord:input_type -> tidemill.v1.DeadLetterRecordRequest
-	44, // 65: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
-	48, // 66: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
-	50, // 67: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
-	52, // 68: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
-	54, // 69: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
-	2,  // 70: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
-	5,  // 71: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
-	7,  // 72: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
-	7,  // 73: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
-	20, // 74: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
-	23, // 75: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
-	26, // 76: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
-	29, // 77: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
-	32, // 78: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
-	42, // 79: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
-	10, // 80: tidemill.v1.Groups.DeadLetterRecord:output_type -> tidemill.v1.DeadLetterRecordResponse
-	45, // 81: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
-	49, // 82: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
-	51, // 83: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
-	53, // 84: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
-	55, // 85: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
-	70, // [70:86] is the sub-list for method output_type
-	54, // [54:70] is the sub-list for method input_type
+	16, // 57: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
+	21, // 58: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
+	23, // 59: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
+	27, // 60: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
+	30, // 61: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
+	33, // 62: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
+	41, // 63: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
+	11, // 64: tidemill.v1.Groups.DeadLetterRecord:input_type -> tidemill.v1.DeadLetterRecordRequest
+	9,  // 65: tidemill.v1.Groups.SetGroupPaused:input_type -> tidemill.v1.SetGroupPausedRequest
+	46, // 66: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
+	50, // 67: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
+	52, // 68: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
+	54, // 69: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
+	56, // 70: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
+	2,  // 71: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
+	5,  // 72: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
+	7,  // 73: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
+	7,  // 74: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
+	22, // 75: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
+	25, // 76: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
+	28, // 77: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
+	31, // 78: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
+	34, // 79: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
+	44, // 80: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
+	12, // 81: tidemill.v1.Groups.DeadLetterRecord:output_type -> tidemill.v1.DeadLetterRecordResponse
+	10, // 82: tidemill.v1.Groups.SetGroupPaused:output_type -> tidemill.v1.SetGroupPausedResponse
+	47, // 83: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
+	51, // 84: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
+	53, // 85: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
+	55, // 86: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
+	57, // 87: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
+	71, // [71:88] is the sub-list for method output_type
+	54, // [54:71] is the sub-list for method input_type
 	54, // [54:54] is the sub-list for extension type_name
 	54, // [54:54] is the sub-list for extension extendee
 	0,  // [0:54] is the sub-list for field type_name
@@ -4778,13 +4917,13 @@ func file_tidemill_v1_group_proto_init() {
 		(*SubscribeRequest_Leave)(nil),
 	}
 	file_tidemill_v1_group_proto_msgTypes[7].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[12].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[14].OneofWrappers = []any{
 		(*StartAt_Earliest)(nil),
 		(*StartAt_Latest)(nil),
 		(*StartAt_TimestampMs)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[37].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[38].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[39].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[40].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 		(*ResetOffsetsRequest_Offset)(nil),
@@ -4792,15 +4931,15 @@ func file_tidemill_v1_group_proto_init() {
 		(*ResetOffsetsRequest_Exact)(nil),
 		(*ResetOffsetsRequest_Remove)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[42].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[47].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[44].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_group_proto_rawDesc), len(file_tidemill_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   56,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

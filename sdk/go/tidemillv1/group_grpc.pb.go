@@ -30,6 +30,7 @@ const (
 	Groups_DescribeGroup_FullMethodName    = "/tidemill.v1.Groups/DescribeGroup"
 	Groups_ResetOffsets_FullMethodName     = "/tidemill.v1.Groups/ResetOffsets"
 	Groups_DeadLetterRecord_FullMethodName = "/tidemill.v1.Groups/DeadLetterRecord"
+	Groups_SetGroupPaused_FullMethodName   = "/tidemill.v1.Groups/SetGroupPaused"
 	Groups_DeleteGroup_FullMethodName      = "/tidemill.v1.Groups/DeleteGroup"
 	Groups_ConfigureGroup_FullMethodName   = "/tidemill.v1.Groups/ConfigureGroup"
 	Groups_GetGroupConfig_FullMethodName   = "/tidemill.v1.Groups/GetGroupConfig"
@@ -68,6 +69,9 @@ type GroupsClient interface {
 	ResetOffsets(ctx context.Context, in *ResetOffsetsRequest, opts ...grpc.CallOption) (*ResetOffsetsResponse, error)
 	// Makes a dead letter of the record on which a partition's consumer keeps failing. A library's consumer then skips it.
 	DeadLetterRecord(ctx context.Context, in *DeadLetterRecordRequest, opts ...grpc.CallOption) (*DeadLetterRecordResponse, error)
+	// Pauses or resumes a group or a queue. The members of a paused group stay, finish what they hold and release their partitions.
+	// It fails with WRONG_STATE for a group with Kafka's consumers, which cannot join a paused one. Repeating the request succeeds.
+	SetGroupPaused(ctx context.Context, in *SetGroupPausedRequest, opts ...grpc.CallOption) (*SetGroupPausedResponse, error)
 	// Deletes a group without members, and its committed offsets.
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error)
 	// Sets a group's configuration, whether or not it has members.
@@ -201,6 +205,16 @@ func (c *groupsClient) DeadLetterRecord(ctx context.Context, in *DeadLetterRecor
 	return out, nil
 }
 
+func (c *groupsClient) SetGroupPaused(ctx context.Context, in *SetGroupPausedRequest, opts ...grpc.CallOption) (*SetGroupPausedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetGroupPausedResponse)
+	err := c.cc.Invoke(ctx, Groups_SetGroupPaused_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *groupsClient) DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteGroupResponse)
@@ -282,6 +296,9 @@ type GroupsServer interface {
 	ResetOffsets(context.Context, *ResetOffsetsRequest) (*ResetOffsetsResponse, error)
 	// Makes a dead letter of the record on which a partition's consumer keeps failing. A library's consumer then skips it.
 	DeadLetterRecord(context.Context, *DeadLetterRecordRequest) (*DeadLetterRecordResponse, error)
+	// Pauses or resumes a group or a queue. The members of a paused group stay, finish what they hold and release their partitions.
+	// It fails with WRONG_STATE for a group with Kafka's consumers, which cannot join a paused one. Repeating the request succeeds.
+	SetGroupPaused(context.Context, *SetGroupPausedRequest) (*SetGroupPausedResponse, error)
 	// Deletes a group without members, and its committed offsets.
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error)
 	// Sets a group's configuration, whether or not it has members.
@@ -334,6 +351,9 @@ func (UnimplementedGroupsServer) ResetOffsets(context.Context, *ResetOffsetsRequ
 }
 func (UnimplementedGroupsServer) DeadLetterRecord(context.Context, *DeadLetterRecordRequest) (*DeadLetterRecordResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeadLetterRecord not implemented")
+}
+func (UnimplementedGroupsServer) SetGroupPaused(context.Context, *SetGroupPausedRequest) (*SetGroupPausedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetGroupPaused not implemented")
 }
 func (UnimplementedGroupsServer) DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteGroup not implemented")
@@ -558,6 +578,24 @@ func _Groups_DeadLetterRecord_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Groups_SetGroupPaused_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetGroupPausedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).SetGroupPaused(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_SetGroupPaused_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).SetGroupPaused(ctx, req.(*SetGroupPausedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Groups_DeleteGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteGroupRequest)
 	if err := dec(in); err != nil {
@@ -694,6 +732,10 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeadLetterRecord",
 			Handler:    _Groups_DeadLetterRecord_Handler,
+		},
+		{
+			MethodName: "SetGroupPaused",
+			Handler:    _Groups_SetGroupPaused_Handler,
 		},
 		{
 			MethodName: "DeleteGroup",

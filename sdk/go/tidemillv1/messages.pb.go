@@ -213,10 +213,11 @@ type PublishRequest struct {
 	// Records without a key go to one partition per request, and requests take turns over the partitions. With the topic's
 	// keyless.routing=zone, they use those that are owned in the broker's zone, except with `idempotency_key` or `transaction`.
 	Records []*Record `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
-	// Up to 128 bytes. A retry with the same key and records within the topic's dedup.window.ms writes nothing twice, and returns
+	// Up to 128 bytes. A retry with the same key and records writes nothing twice, and returns
 	// the original offsets. The same key with other records is a new request, whose records are all written. Timestamps and
 	// the headers of tracers may differ between the attempts.
-	// UNSUPPORTED on a topic without a window, and together with atomic, transaction or publisher.
+	// The key is remembered for the topic's dedup.window.ms, or else for up to an hour.
+	// UNSUPPORTED together with atomic, transaction or publisher.
 	IdempotencyKey string `protobuf:"bytes,3,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Write all records or none, across partitions, in a transaction of their own. The call succeeds or fails as a whole. After
 	// OUTCOME_UNKNOWN or a broken connection, either all records are written or none; after any other error, none.
@@ -1690,8 +1691,9 @@ type ConsumeStreamStart struct {
 	BatchCodecs []Compression `protobuf:"varint,3,rep,packed,name=batch_codecs,json=batchCodecs,proto3,enum=tidemill.v1.Compression" json:"batch_codecs,omitempty"`
 	// Without a group and with exactly one topic: read only these partitions, which must exist. Empty: all.
 	Partitions []uint32 `protobuf:"varint,4,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Without a group: read each partition up to its end at the start of the stream, and then end with OK. With
-	// ISOLATION_READ_COMMITTED, that end is the last stable offset. Partitions and topics that are added later are not read.
+	// Without a group: read each partition up to its end at the start of the stream, and then end with OK. Partitions and topics
+	// that are added later are not read. With ISOLATION_READ_COMMITTED, the stream waits for the transactions that are open before
+	// that end, and reports each in `failures`. After 90 seconds without progress, it ends with DEADLINE_EXCEEDED.
 	UntilEnd bool `protobuf:"varint,5,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	// With `until_end`: the ends that an earlier stream has reported, to resume it. They replace those of the same partitions.
 	Ends []*PartitionOffset `protobuf:"bytes,6,rep,name=ends,proto3" json:"ends,omitempty"`
@@ -1704,9 +1706,17 @@ type ConsumeStreamStart struct {
 	// With `dead_letter_topic`: 1 second to 366 days. The time for which a partition is paused does not count. 0 means one hour.
 	GiveUpAfterMs uint64 `protobuf:"varint,9,opt,name=give_up_after_ms,json=giveUpAfterMs,proto3" json:"give_up_after_ms,omitempty"`
 	// With `dead_letter_topic`, instead of `give_up_after_ms`: give a record up at this failure, whatever the time. 0: no count.
-	MaxAttempts   uint32 `protobuf:"varint,10,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxAttempts uint32 `protobuf:"varint,10,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// With `resumption`: the client sends its outputs together with its progress, and the broker commits both in one transaction.
+	// The caller needs the grants for the topics and the group, and none for a transactional id.
+	Transform bool `protobuf:"varint,11,opt,name=transform,proto3" json:"transform,omitempty"`
+	// With `until_end`: end each partition before its first record from this time on, in milliseconds since the Unix epoch, or else
+	// at its end.
+	UntilMs *int64 `protobuf:"varint,12,opt,name=until_ms,json=untilMs,proto3,oneof" json:"until_ms,omitempty"`
+	// Without a group and without `until_end`: set `caught_up` once the stream has delivered what `until_end` would, and continue.
+	ReportCaughtUp bool `protobuf:"varint,13,opt,name=report_caught_up,json=reportCaughtUp,proto3" json:"report_caught_up,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ConsumeStreamStart) Reset() {
@@ -1807,6 +1817,27 @@ func (x *ConsumeStreamStart) GetMaxAttempts() uint32 {
 		return x.MaxAttempts
 	}
 	return 0
+}
+
+func (x *ConsumeStreamStart) GetTransform() bool {
+	if x != nil {
+		return x.Transform
+	}
+	return false
+}
+
+func (x *ConsumeStreamStart) GetUntilMs() int64 {
+	if x != nil && x.UntilMs != nil {
+		return *x.UntilMs
+	}
+	return 0
+}
+
+func (x *ConsumeStreamStart) GetReportCaughtUp() bool {
+	if x != nil {
+		return x.ReportCaughtUp
+	}
+	return false
 }
 
 // What a client keeps from one stream to the next. The member keeps its partitions, and its earlier stream ends. If the member is no
@@ -1977,7 +2008,14 @@ type PartitionUpdate struct {
 	// The broker ignores it.
 	Succeeded bool `protobuf:"varint,7,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	// The calls that have failed for one record since the last update. It leaves out lists, and what the client gives up itself.
-	Failed        *FailedRecord `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed *FailedRecord `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	// With `transform`: all outputs of the records that `processed` newly covers. The broker applies them together with it.
+	Outputs []*OutputList `protobuf:"bytes,9,rep,name=outputs,proto3" json:"outputs,omitempty"`
+	// With `transform` and `dead_letter_topic`: those of the same records that become dead letters, in offset order.
+	DeadLetters []*GivenUpInput `protobuf:"bytes,10,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// With `resumption` and without `transform`: the client has dropped its records, and the assignment continues at this offset. It
+	// replaces `processed`, is committed like it, and adds 1 to the assignment's `rewinds`.
+	Seek          *int64 `protobuf:"varint,11,opt,name=seek,proto3,oneof" json:"seek,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2068,6 +2106,293 @@ func (x *PartitionUpdate) GetFailed() *FailedRecord {
 	return nil
 }
 
+func (x *PartitionUpdate) GetOutputs() []*OutputList {
+	if x != nil {
+		return x.Outputs
+	}
+	return nil
+}
+
+func (x *PartitionUpdate) GetDeadLetters() []*GivenUpInput {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
+func (x *PartitionUpdate) GetSeek() int64 {
+	if x != nil && x.Seek != nil {
+		return *x.Seek
+	}
+	return 0
+}
+
+// Records that a transformation has returned for one topic. A request can have 16 MiB and 100 000 of them in total.
+type OutputList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of an existing topic. If it is missing, or the caller may not write to it, the stream ends with that error.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// An encoded RecordList. If the topic refuses a record for its size, key or schema, the broker keeps only the progress before the
+	// record's source, reports the assignment as `lost`, and assigns the partition again with `refused`.
+	Records []byte `protobuf:"bytes,2,opt,name=records,proto3" json:"records,omitempty"`
+	// For each record, the offset of the input from which it was made. They must not fall.
+	Sources []int64 `protobuf:"varint,3,rep,packed,name=sources,proto3" json:"sources,omitempty"`
+	// Write all records to this partition, whatever their keys are. Absent: choose by key. The lists of an update are written in order.
+	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputList) Reset() {
+	*x = OutputList{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputList) ProtoMessage() {}
+
+func (x *OutputList) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputList.ProtoReflect.Descriptor instead.
+func (*OutputList) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *OutputList) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *OutputList) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *OutputList) GetSources() []int64 {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *OutputList) GetPartition() uint32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
+}
+
+// An input that a transformation gives up. The broker copies it as PublishDeadLetter does, in the transaction that passes it.
+type GivenUpInput struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The record's offset.
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// As in PublishDeadLetterRequest.
+	Attempts uint32 `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// As in PublishDeadLetterRequest.
+	Rejected bool `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// As in PublishDeadLetterRequest.
+	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GivenUpInput) Reset() {
+	*x = GivenUpInput{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GivenUpInput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GivenUpInput) ProtoMessage() {}
+
+func (x *GivenUpInput) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GivenUpInput.ProtoReflect.Descriptor instead.
+func (*GivenUpInput) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *GivenUpInput) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *GivenUpInput) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *GivenUpInput) GetRejected() bool {
+	if x != nil {
+		return x.Rejected
+	}
+	return false
+}
+
+func (x *GivenUpInput) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// An input of which an output was refused. Treat it as a failed call of the transformation, and then retry as usual.
+type RefusedOutput struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The input's offset.
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Why the output was refused.
+	Error *Error `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The number of the failed attempt, from 1.
+	Attempt       uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefusedOutput) Reset() {
+	*x = RefusedOutput{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefusedOutput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefusedOutput) ProtoMessage() {}
+
+func (x *RefusedOutput) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefusedOutput.ProtoReflect.Descriptor instead.
+func (*RefusedOutput) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RefusedOutput) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *RefusedOutput) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *RefusedOutput) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+// Why the broker has taken an assignment of a transformation back.
+type LossReason struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `id` of the PartitionAssignment.
+	Assignment uint64 `protobuf:"varint,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// A text for the log.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LossReason) Reset() {
+	*x = LossReason{}
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LossReason) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LossReason) ProtoMessage() {}
+
+func (x *LossReason) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LossReason.ProtoReflect.Descriptor instead.
+func (*LossReason) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *LossReason) GetAssignment() uint64 {
+	if x != nil {
+		return x.Assignment
+	}
+	return 0
+}
+
+func (x *LossReason) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // A record for which the handler fails. The broker counts these failures for the group. It gives the record up only while the client
 // does not have it, so send PARTITION_ACTION_BACK_OFF after repeated failures.
 type FailedRecord struct {
@@ -2076,7 +2401,7 @@ type FailedRecord struct {
 	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	// The number of failed calls since the last update.
 	Calls uint32 `protobuf:"varint,2,opt,name=calls,proto3" json:"calls,omitempty"`
-	// The client waits for a RecordVerdict. Only the libraries of 0.6.0 set it.
+	// The client waits for a RecordVerdict.
 	Exhausted     bool `protobuf:"varint,3,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2084,7 +2409,7 @@ type FailedRecord struct {
 
 func (x *FailedRecord) Reset() {
 	*x = FailedRecord{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2096,7 +2421,7 @@ func (x *FailedRecord) String() string {
 func (*FailedRecord) ProtoMessage() {}
 
 func (x *FailedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[25]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2109,7 +2434,7 @@ func (x *FailedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedRecord.ProtoReflect.Descriptor instead.
 func (*FailedRecord) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FailedRecord) GetOffset() int64 {
@@ -2148,7 +2473,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2485,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[26]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2498,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RecordVerdict) GetAssignment() uint64 {
@@ -2216,7 +2541,7 @@ type ConsumeStreamResponse struct {
 	Lost []uint64 `protobuf:"varint,5,rep,packed,name=lost,proto3" json:"lost,omitempty"`
 	// As in ConsumeResponse.
 	Failures []*ConsumeFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
-	// Only in the first response: the broker has accepted `resumption`. Only such a stream has the fields after this one.
+	// Only in the first response: the broker has accepted `resumption`. Only such a stream has the next five fields.
 	Resumable bool `protobuf:"varint,7,opt,name=resumable,proto3" json:"resumable,omitempty"`
 	// Replaces the token for the next stream's Resumption. Empty: unchanged.
 	ResumeToken []byte `protobuf:"bytes,8,opt,name=resume_token,json=resumeToken,proto3" json:"resume_token,omitempty"`
@@ -2228,14 +2553,24 @@ type ConsumeStreamResponse struct {
 	// One for each `exhausted` record, unless its assignment ends first.
 	Verdicts []*RecordVerdict `protobuf:"bytes,11,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
 	// Only in the first response: the broker gives records up as `dead_letter_topic` describes.
-	GivesUp       bool `protobuf:"varint,12,opt,name=gives_up,json=givesUp,proto3" json:"gives_up,omitempty"`
+	GivesUp bool `protobuf:"varint,12,opt,name=gives_up,json=givesUp,proto3" json:"gives_up,omitempty"`
+	// Only in the first response: the broker supports `transform`, `until_ms`, `report_caught_up` and `seek`.
+	SupportsModes bool `protobuf:"varint,13,opt,name=supports_modes,json=supportsModes,proto3" json:"supports_modes,omitempty"`
+	// With `transform`: the assignments in `lost` whose partitions stay with the member, and restart at an earlier offset.
+	LossReasons []*LossReason `protobuf:"bytes,14,rep,name=loss_reasons,json=lossReasons,proto3" json:"loss_reasons,omitempty"`
+	// With `transform`: the outputs that were committed since the previous response.
+	CommittedOutputs uint64 `protobuf:"varint,15,opt,name=committed_outputs,json=committedOutputs,proto3" json:"committed_outputs,omitempty"`
+	// With `transform`: the dead letters that were committed since the previous response.
+	CommittedDeadLetters uint64 `protobuf:"varint,16,opt,name=committed_dead_letters,json=committedDeadLetters,proto3" json:"committed_dead_letters,omitempty"`
+	// With `report_caught_up`, in one response: it and the earlier ones have all records that existed when the stream started.
+	CaughtUp      bool `protobuf:"varint,17,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeStreamResponse) Reset() {
 	*x = ConsumeStreamResponse{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2582,7 @@ func (x *ConsumeStreamResponse) String() string {
 func (*ConsumeStreamResponse) ProtoMessage() {}
 
 func (x *ConsumeStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[27]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2595,7 @@ func (x *ConsumeStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStreamResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ConsumeStreamResponse) GetAssigned() []*PartitionAssignment {
@@ -2347,6 +2682,41 @@ func (x *ConsumeStreamResponse) GetGivesUp() bool {
 	return false
 }
 
+func (x *ConsumeStreamResponse) GetSupportsModes() bool {
+	if x != nil {
+		return x.SupportsModes
+	}
+	return false
+}
+
+func (x *ConsumeStreamResponse) GetLossReasons() []*LossReason {
+	if x != nil {
+		return x.LossReasons
+	}
+	return nil
+}
+
+func (x *ConsumeStreamResponse) GetCommittedOutputs() uint64 {
+	if x != nil {
+		return x.CommittedOutputs
+	}
+	return 0
+}
+
+func (x *ConsumeStreamResponse) GetCommittedDeadLetters() uint64 {
+	if x != nil {
+		return x.CommittedDeadLetters
+	}
+	return 0
+}
+
+func (x *ConsumeStreamResponse) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
+}
+
 // One period in which a stream reads a partition.
 type PartitionAssignment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2363,14 +2733,16 @@ type PartitionAssignment struct {
 	// A warning: the topic was deleted and created again, so its offsets start over. It is set once for each such topic.
 	Recreated bool `protobuf:"varint,6,opt,name=recreated,proto3" json:"recreated,omitempty"`
 	// On a resumable stream: an opaque value for ResumedAssignment.
-	Grant         []byte `protobuf:"bytes,7,opt,name=grant,proto3" json:"grant,omitempty"`
+	Grant []byte `protobuf:"bytes,7,opt,name=grant,proto3" json:"grant,omitempty"`
+	// With `transform`: the partition restarts because an output was refused.
+	Refused       *RefusedOutput `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionAssignment) Reset() {
 	*x = PartitionAssignment{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2754,7 @@ func (x *PartitionAssignment) String() string {
 func (*PartitionAssignment) ProtoMessage() {}
 
 func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[28]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2767,7 @@ func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAssignment.ProtoReflect.Descriptor instead.
 func (*PartitionAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PartitionAssignment) GetId() uint64 {
@@ -2447,6 +2819,13 @@ func (x *PartitionAssignment) GetGrant() []byte {
 	return nil
 }
 
+func (x *PartitionAssignment) GetRefused() *RefusedOutput {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
 // The offsets from `offset` to before `next_offset` of one partition, with about 1 MiB at most unless a single record or batch is
 // larger. It has either `batches` or `records`, or neither if those offsets hold nothing for the client.
 type PartitionDelivery struct {
@@ -2469,17 +2848,19 @@ type PartitionDelivery struct {
 	// The member's process has crashed repeatedly, so the stream delivers nothing more until this is processed. Do not wait for a
 	// list to fill.
 	Isolated bool `protobuf:"varint,8,opt,name=isolated,proto3" json:"isolated,omitempty"`
-	// The delivery is empty, because the record at `offset` has become a dead letter.
+	// The delivery is empty, because the record at `offset` is given up.
 	DeadLetter bool `protobuf:"varint,9,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
 	// The records in `batches` or `records` that a redrive has appended, in offset order.
-	Redriven      []*RedrivenRecord `protobuf:"bytes,10,rep,name=redriven,proto3" json:"redriven,omitempty"`
+	Redriven []*RedrivenRecord `protobuf:"bytes,10,rep,name=redriven,proto3" json:"redriven,omitempty"`
+	// With `transform` and `dead_letter`: the letter is still to be written. Return it in the update that passes the record.
+	PendingLetter *GivenUpInput `protobuf:"bytes,11,opt,name=pending_letter,json=pendingLetter,proto3" json:"pending_letter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionDelivery) Reset() {
 	*x = PartitionDelivery{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2872,7 @@ func (x *PartitionDelivery) String() string {
 func (*PartitionDelivery) ProtoMessage() {}
 
 func (x *PartitionDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[29]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2885,7 @@ func (x *PartitionDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDelivery.ProtoReflect.Descriptor instead.
 func (*PartitionDelivery) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartitionDelivery) GetAssignment() uint64 {
@@ -2577,6 +2958,13 @@ func (x *PartitionDelivery) GetRedriven() []*RedrivenRecord {
 	return nil
 }
 
+func (x *PartitionDelivery) GetPendingLetter() *GivenUpInput {
+	if x != nil {
+		return x.PendingLetter
+	}
+	return nil
+}
+
 // How a redriven record was first published.
 type RedrivenRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2592,7 +2980,7 @@ type RedrivenRecord struct {
 
 func (x *RedrivenRecord) Reset() {
 	*x = RedrivenRecord{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2992,7 @@ func (x *RedrivenRecord) String() string {
 func (*RedrivenRecord) ProtoMessage() {}
 
 func (x *RedrivenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[30]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +3005,7 @@ func (x *RedrivenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivenRecord.ProtoReflect.Descriptor instead.
 func (*RedrivenRecord) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RedrivenRecord) GetPosition() int64 {
@@ -2654,7 +3042,7 @@ type AssignmentOffset struct {
 
 func (x *AssignmentOffset) Reset() {
 	*x = AssignmentOffset{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +3054,7 @@ func (x *AssignmentOffset) String() string {
 func (*AssignmentOffset) ProtoMessage() {}
 
 func (x *AssignmentOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[31]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +3067,7 @@ func (x *AssignmentOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentOffset.ProtoReflect.Descriptor instead.
 func (*AssignmentOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AssignmentOffset) GetAssignment() uint64 {
@@ -2717,7 +3105,7 @@ type PublishDeadLetterRequest struct {
 
 func (x *PublishDeadLetterRequest) Reset() {
 	*x = PublishDeadLetterRequest{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +3117,7 @@ func (x *PublishDeadLetterRequest) String() string {
 func (*PublishDeadLetterRequest) ProtoMessage() {}
 
 func (x *PublishDeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[32]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +3130,7 @@ func (x *PublishDeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishDeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*PublishDeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PublishDeadLetterRequest) GetGroup() string {
@@ -2797,7 +3185,7 @@ type PublishDeadLetterResponse struct {
 
 func (x *PublishDeadLetterResponse) Reset() {
 	*x = PublishDeadLetterResponse{}
-	mi := &file_tidemill_v1_messages_proto_msgTypes[33]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +3197,7 @@ func (x *PublishDeadLetterResponse) String() string {
 func (*PublishDeadLetterResponse) ProtoMessage() {}
 
 func (x *PublishDeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_messages_proto_msgTypes[33]
+	mi := &file_tidemill_v1_messages_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +3210,7 @@ func (x *PublishDeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishDeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*PublishDeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_messages_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PublishDeadLetterResponse) GetGone() bool {
@@ -2962,7 +3350,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x05start\x18\x01 \x01(\v2\x1f.tidemill.v1.ConsumeStreamStartR\x05start\x126\n" +
 	"\aupdates\x18\x02 \x03(\v2\x1c.tidemill.v1.PartitionUpdateR\aupdates\x12\x1d\n" +
 	"\n" +
-	"commit_now\x18\x03 \x01(\bR\tcommitNow\"\xcb\x03\n" +
+	"commit_now\x18\x03 \x01(\bR\tcommitNow\"\xc0\x04\n" +
 	"\x12ConsumeStreamStart\x125\n" +
 	"\aconsume\x18\x01 \x01(\v2\x1b.tidemill.v1.ConsumeRequestR\aconsume\x12!\n" +
 	"\fwindow_bytes\x18\x02 \x01(\rR\vwindowBytes\x12;\n" +
@@ -2978,7 +3366,11 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x11dead_letter_topic\x18\b \x01(\tR\x0fdeadLetterTopic\x12'\n" +
 	"\x10give_up_after_ms\x18\t \x01(\x04R\rgiveUpAfterMs\x12!\n" +
 	"\fmax_attempts\x18\n" +
-	" \x01(\rR\vmaxAttempts\"|\n" +
+	" \x01(\rR\vmaxAttempts\x12\x1c\n" +
+	"\ttransform\x18\v \x01(\bR\ttransform\x12\x1e\n" +
+	"\buntil_ms\x18\f \x01(\x03H\x00R\auntilMs\x88\x01\x01\x12(\n" +
+	"\x10report_caught_up\x18\r \x01(\bR\x0ereportCaughtUpB\v\n" +
+	"\t_until_ms\"|\n" +
 	"\n" +
 	"Resumption\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\fR\x05token\x12\x16\n" +
@@ -2989,7 +3381,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x05grant\x18\x02 \x01(\fR\x05grant\x12\x1c\n" +
 	"\tprocessed\x18\x03 \x01(\x03R\tprocessed\x12\x1a\n" +
 	"\breceived\x18\x04 \x01(\x03R\breceived\x12\x18\n" +
-	"\arevoked\x18\x05 \x01(\bR\arevoked\"\xb5\x02\n" +
+	"\arevoked\x18\x05 \x01(\bR\arevoked\"\xc8\x03\n" +
 	"\x0fPartitionUpdate\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\x04R\n" +
@@ -3000,9 +3392,37 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\afailing\x18\x05 \x01(\bR\afailing\x124\n" +
 	"\x06action\x18\x06 \x01(\x0e2\x1c.tidemill.v1.PartitionActionR\x06action\x12\x1c\n" +
 	"\tsucceeded\x18\a \x01(\bR\tsucceeded\x121\n" +
-	"\x06failed\x18\b \x01(\v2\x19.tidemill.v1.FailedRecordR\x06failedB\f\n" +
+	"\x06failed\x18\b \x01(\v2\x19.tidemill.v1.FailedRecordR\x06failed\x121\n" +
+	"\aoutputs\x18\t \x03(\v2\x17.tidemill.v1.OutputListR\aoutputs\x12<\n" +
+	"\fdead_letters\x18\n" +
+	" \x03(\v2\x19.tidemill.v1.GivenUpInputR\vdeadLetters\x12\x17\n" +
+	"\x04seek\x18\v \x01(\x03H\x01R\x04seek\x88\x01\x01B\f\n" +
 	"\n" +
-	"_processed\"Z\n" +
+	"_processedB\a\n" +
+	"\x05_seek\"\x87\x01\n" +
+	"\n" +
+	"OutputList\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\x12\x18\n" +
+	"\asources\x18\x03 \x03(\x03R\asources\x12!\n" +
+	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\n" +
+	"_partition\"t\n" +
+	"\fGivenUpInput\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x1a\n" +
+	"\battempts\x18\x02 \x01(\rR\battempts\x12\x1a\n" +
+	"\brejected\x18\x03 \x01(\bR\brejected\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"k\n" +
+	"\rRefusedOutput\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12(\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\"D\n" +
+	"\n" +
+	"LossReason\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\x04R\n" +
+	"assignment\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"Z\n" +
 	"\fFailedRecord\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05calls\x18\x02 \x01(\rR\x05calls\x12\x1c\n" +
@@ -3012,7 +3432,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"assignment\x18\x01 \x01(\x04R\n" +
 	"assignment\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x17\n" +
-	"\agive_up\x18\x03 \x01(\bR\x06giveUp\"\x87\x04\n" +
+	"\agive_up\x18\x03 \x01(\bR\x06giveUp\"\xea\x05\n" +
 	"\x15ConsumeStreamResponse\x12<\n" +
 	"\bassigned\x18\x01 \x03(\v2 .tidemill.v1.PartitionAssignmentR\bassigned\x12>\n" +
 	"\n" +
@@ -3028,7 +3448,12 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\breleased\x18\n" +
 	" \x03(\x04R\breleased\x126\n" +
 	"\bverdicts\x18\v \x03(\v2\x1a.tidemill.v1.RecordVerdictR\bverdicts\x12\x19\n" +
-	"\bgives_up\x18\f \x01(\bR\agivesUp\"\xc4\x01\n" +
+	"\bgives_up\x18\f \x01(\bR\agivesUp\x12%\n" +
+	"\x0esupports_modes\x18\r \x01(\bR\rsupportsModes\x12:\n" +
+	"\floss_reasons\x18\x0e \x03(\v2\x17.tidemill.v1.LossReasonR\vlossReasons\x12+\n" +
+	"\x11committed_outputs\x18\x0f \x01(\x04R\x10committedOutputs\x124\n" +
+	"\x16committed_dead_letters\x18\x10 \x01(\x04R\x14committedDeadLetters\x12\x1b\n" +
+	"\tcaught_up\x18\x11 \x01(\bR\bcaughtUp\"\xfa\x01\n" +
 	"\x13PartitionAssignment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -3036,8 +3461,9 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x15\n" +
 	"\x03end\x18\x05 \x01(\x03H\x00R\x03end\x88\x01\x01\x12\x1c\n" +
 	"\trecreated\x18\x06 \x01(\bR\trecreated\x12\x14\n" +
-	"\x05grant\x18\a \x01(\fR\x05grantB\x06\n" +
-	"\x04_end\"\x84\x03\n" +
+	"\x05grant\x18\a \x01(\fR\x05grant\x124\n" +
+	"\arefused\x18\b \x01(\v2\x1a.tidemill.v1.RefusedOutputR\arefusedB\x06\n" +
+	"\x04_end\"\xc6\x03\n" +
 	"\x11PartitionDelivery\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\x04R\n" +
@@ -3053,7 +3479,8 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\vdead_letter\x18\t \x01(\bR\n" +
 	"deadLetter\x127\n" +
 	"\bredriven\x18\n" +
-	" \x03(\v2\x1b.tidemill.v1.RedrivenRecordR\bredriven\"g\n" +
+	" \x03(\v2\x1b.tidemill.v1.RedrivenRecordR\bredriven\x12@\n" +
+	"\x0epending_letter\x18\v \x01(\v2\x19.tidemill.v1.GivenUpInputR\rpendingLetter\"g\n" +
 	"\x0eRedrivenRecord\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x03R\bposition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12!\n" +
@@ -3102,7 +3529,7 @@ func file_tidemill_v1_messages_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_messages_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_tidemill_v1_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_tidemill_v1_messages_proto_goTypes = []any{
 	(PartitionAction)(0),              // 0: tidemill.v1.PartitionAction
 	(*InitPublisherRequest)(nil),      // 1: tidemill.v1.InitPublisherRequest
@@ -3130,98 +3557,108 @@ var file_tidemill_v1_messages_proto_goTypes = []any{
 	(*Resumption)(nil),                // 23: tidemill.v1.Resumption
 	(*ResumedAssignment)(nil),         // 24: tidemill.v1.ResumedAssignment
 	(*PartitionUpdate)(nil),           // 25: tidemill.v1.PartitionUpdate
-	(*FailedRecord)(nil),              // 26: tidemill.v1.FailedRecord
-	(*RecordVerdict)(nil),             // 27: tidemill.v1.RecordVerdict
-	(*ConsumeStreamResponse)(nil),     // 28: tidemill.v1.ConsumeStreamResponse
-	(*PartitionAssignment)(nil),       // 29: tidemill.v1.PartitionAssignment
-	(*PartitionDelivery)(nil),         // 30: tidemill.v1.PartitionDelivery
-	(*RedrivenRecord)(nil),            // 31: tidemill.v1.RedrivenRecord
-	(*AssignmentOffset)(nil),          // 32: tidemill.v1.AssignmentOffset
-	(*PublishDeadLetterRequest)(nil),  // 33: tidemill.v1.PublishDeadLetterRequest
-	(*PublishDeadLetterResponse)(nil), // 34: tidemill.v1.PublishDeadLetterResponse
-	nil,                               // 35: tidemill.v1.ConsumeFilter.HeadersEntry
-	(*Publisher)(nil),                 // 36: tidemill.v1.Publisher
-	(*Record)(nil),                    // 37: tidemill.v1.Record
-	(*Transaction)(nil),               // 38: tidemill.v1.Transaction
-	(*Error)(nil),                     // 39: tidemill.v1.Error
-	(*StartAt)(nil),                   // 40: tidemill.v1.StartAt
-	(Isolation)(0),                    // 41: tidemill.v1.Isolation
-	(*Header)(nil),                    // 42: tidemill.v1.Header
-	(*Gap)(nil),                       // 43: tidemill.v1.Gap
-	(Compression)(0),                  // 44: tidemill.v1.Compression
-	(*FetchedBatch)(nil),              // 45: tidemill.v1.FetchedBatch
+	(*OutputList)(nil),                // 26: tidemill.v1.OutputList
+	(*GivenUpInput)(nil),              // 27: tidemill.v1.GivenUpInput
+	(*RefusedOutput)(nil),             // 28: tidemill.v1.RefusedOutput
+	(*LossReason)(nil),                // 29: tidemill.v1.LossReason
+	(*FailedRecord)(nil),              // 30: tidemill.v1.FailedRecord
+	(*RecordVerdict)(nil),             // 31: tidemill.v1.RecordVerdict
+	(*ConsumeStreamResponse)(nil),     // 32: tidemill.v1.ConsumeStreamResponse
+	(*PartitionAssignment)(nil),       // 33: tidemill.v1.PartitionAssignment
+	(*PartitionDelivery)(nil),         // 34: tidemill.v1.PartitionDelivery
+	(*RedrivenRecord)(nil),            // 35: tidemill.v1.RedrivenRecord
+	(*AssignmentOffset)(nil),          // 36: tidemill.v1.AssignmentOffset
+	(*PublishDeadLetterRequest)(nil),  // 37: tidemill.v1.PublishDeadLetterRequest
+	(*PublishDeadLetterResponse)(nil), // 38: tidemill.v1.PublishDeadLetterResponse
+	nil,                               // 39: tidemill.v1.ConsumeFilter.HeadersEntry
+	(*Publisher)(nil),                 // 40: tidemill.v1.Publisher
+	(*Record)(nil),                    // 41: tidemill.v1.Record
+	(*Transaction)(nil),               // 42: tidemill.v1.Transaction
+	(*Error)(nil),                     // 43: tidemill.v1.Error
+	(*StartAt)(nil),                   // 44: tidemill.v1.StartAt
+	(Isolation)(0),                    // 45: tidemill.v1.Isolation
+	(*Header)(nil),                    // 46: tidemill.v1.Header
+	(*Gap)(nil),                       // 47: tidemill.v1.Gap
+	(Compression)(0),                  // 48: tidemill.v1.Compression
+	(*FetchedBatch)(nil),              // 49: tidemill.v1.FetchedBatch
 }
 var file_tidemill_v1_messages_proto_depIdxs = []int32{
-	36, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
-	36, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
-	37, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
-	38, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
-	36, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
+	40, // 0: tidemill.v1.InitPublisherRequest.previous:type_name -> tidemill.v1.Publisher
+	40, // 1: tidemill.v1.InitPublisherResponse.publisher:type_name -> tidemill.v1.Publisher
+	41, // 2: tidemill.v1.PublishRequest.records:type_name -> tidemill.v1.Record
+	42, // 3: tidemill.v1.PublishRequest.transaction:type_name -> tidemill.v1.Transaction
+	40, // 4: tidemill.v1.PublishRequest.publisher:type_name -> tidemill.v1.Publisher
 	5,  // 5: tidemill.v1.PublishResponse.results:type_name -> tidemill.v1.PublishResult
-	38, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
-	36, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
-	39, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
-	40, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
+	42, // 6: tidemill.v1.PublishResponse.transaction:type_name -> tidemill.v1.Transaction
+	40, // 7: tidemill.v1.PublishResponse.publisher:type_name -> tidemill.v1.Publisher
+	43, // 8: tidemill.v1.PublishResult.error:type_name -> tidemill.v1.Error
+	44, // 9: tidemill.v1.ConsumeRequest.start_at:type_name -> tidemill.v1.StartAt
 	8,  // 10: tidemill.v1.ConsumeRequest.offsets:type_name -> tidemill.v1.PartitionOffset
-	41, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
+	45, // 11: tidemill.v1.ConsumeRequest.isolation:type_name -> tidemill.v1.Isolation
 	7,  // 12: tidemill.v1.ConsumeRequest.filter:type_name -> tidemill.v1.ConsumeFilter
-	35, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
+	39, // 13: tidemill.v1.ConsumeFilter.headers:type_name -> tidemill.v1.ConsumeFilter.HeadersEntry
 	11, // 14: tidemill.v1.ConsumeResponse.records:type_name -> tidemill.v1.ConsumedRecord
 	12, // 15: tidemill.v1.ConsumeResponse.gaps:type_name -> tidemill.v1.ConsumedGap
 	10, // 16: tidemill.v1.ConsumeResponse.failures:type_name -> tidemill.v1.ConsumeFailure
 	8,  // 17: tidemill.v1.ConsumeResponse.positions:type_name -> tidemill.v1.PartitionOffset
 	8,  // 18: tidemill.v1.ConsumeResponse.revoked:type_name -> tidemill.v1.PartitionOffset
-	39, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
-	42, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
-	43, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
+	43, // 19: tidemill.v1.ConsumeFailure.error:type_name -> tidemill.v1.Error
+	46, // 20: tidemill.v1.ConsumedRecord.headers:type_name -> tidemill.v1.Header
+	47, // 21: tidemill.v1.ConsumedGap.gap:type_name -> tidemill.v1.Gap
 	8,  // 22: tidemill.v1.CommitProgressRequest.pending:type_name -> tidemill.v1.PartitionOffset
 	16, // 23: tidemill.v1.CommitResponse.refused:type_name -> tidemill.v1.RefusedPartition
-	39, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
-	36, // 25: tidemill.v1.PublishBatchRequest.publisher:type_name -> tidemill.v1.Publisher
-	37, // 26: tidemill.v1.RecordList.records:type_name -> tidemill.v1.Record
+	43, // 24: tidemill.v1.RefusedPartition.error:type_name -> tidemill.v1.Error
+	40, // 25: tidemill.v1.PublishBatchRequest.publisher:type_name -> tidemill.v1.Publisher
+	41, // 26: tidemill.v1.RecordList.records:type_name -> tidemill.v1.Record
 	20, // 27: tidemill.v1.PublishBatchResponse.runs:type_name -> tidemill.v1.PublishedRun
-	36, // 28: tidemill.v1.PublishBatchResponse.publisher:type_name -> tidemill.v1.Publisher
-	39, // 29: tidemill.v1.PublishedRun.error:type_name -> tidemill.v1.Error
+	40, // 28: tidemill.v1.PublishBatchResponse.publisher:type_name -> tidemill.v1.Publisher
+	43, // 29: tidemill.v1.PublishedRun.error:type_name -> tidemill.v1.Error
 	22, // 30: tidemill.v1.ConsumeStreamRequest.start:type_name -> tidemill.v1.ConsumeStreamStart
 	25, // 31: tidemill.v1.ConsumeStreamRequest.updates:type_name -> tidemill.v1.PartitionUpdate
 	6,  // 32: tidemill.v1.ConsumeStreamStart.consume:type_name -> tidemill.v1.ConsumeRequest
-	44, // 33: tidemill.v1.ConsumeStreamStart.batch_codecs:type_name -> tidemill.v1.Compression
+	48, // 33: tidemill.v1.ConsumeStreamStart.batch_codecs:type_name -> tidemill.v1.Compression
 	8,  // 34: tidemill.v1.ConsumeStreamStart.ends:type_name -> tidemill.v1.PartitionOffset
 	23, // 35: tidemill.v1.ConsumeStreamStart.resumption:type_name -> tidemill.v1.Resumption
 	24, // 36: tidemill.v1.Resumption.assignments:type_name -> tidemill.v1.ResumedAssignment
 	0,  // 37: tidemill.v1.PartitionUpdate.action:type_name -> tidemill.v1.PartitionAction
-	26, // 38: tidemill.v1.PartitionUpdate.failed:type_name -> tidemill.v1.FailedRecord
-	29, // 39: tidemill.v1.ConsumeStreamResponse.assigned:type_name -> tidemill.v1.PartitionAssignment
-	30, // 40: tidemill.v1.ConsumeStreamResponse.deliveries:type_name -> tidemill.v1.PartitionDelivery
-	32, // 41: tidemill.v1.ConsumeStreamResponse.committed:type_name -> tidemill.v1.AssignmentOffset
-	10, // 42: tidemill.v1.ConsumeStreamResponse.failures:type_name -> tidemill.v1.ConsumeFailure
-	27, // 43: tidemill.v1.ConsumeStreamResponse.verdicts:type_name -> tidemill.v1.RecordVerdict
-	43, // 44: tidemill.v1.PartitionDelivery.gap:type_name -> tidemill.v1.Gap
-	45, // 45: tidemill.v1.PartitionDelivery.batches:type_name -> tidemill.v1.FetchedBatch
-	37, // 46: tidemill.v1.PartitionDelivery.records:type_name -> tidemill.v1.Record
-	31, // 47: tidemill.v1.PartitionDelivery.redriven:type_name -> tidemill.v1.RedrivenRecord
-	8,  // 48: tidemill.v1.PublishDeadLetterRequest.record:type_name -> tidemill.v1.PartitionOffset
-	3,  // 49: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
-	6,  // 50: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
-	13, // 51: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
-	14, // 52: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
-	1,  // 53: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
-	17, // 54: tidemill.v1.Messages.PublishBatch:input_type -> tidemill.v1.PublishBatchRequest
-	21, // 55: tidemill.v1.Messages.ConsumeStream:input_type -> tidemill.v1.ConsumeStreamRequest
-	33, // 56: tidemill.v1.Messages.PublishDeadLetter:input_type -> tidemill.v1.PublishDeadLetterRequest
-	4,  // 57: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
-	9,  // 58: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
-	15, // 59: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
-	15, // 60: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
-	2,  // 61: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
-	19, // 62: tidemill.v1.Messages.PublishBatch:output_type -> tidemill.v1.PublishBatchResponse
-	28, // 63: tidemill.v1.Messages.ConsumeStream:output_type -> tidemill.v1.ConsumeStreamResponse
-	34, // 64: tidemill.v1.Messages.PublishDeadLetter:output_type -> tidemill.v1.PublishDeadLetterResponse
-	57, // [57:65] is the sub-list for method output_type
-	49, // [49:57] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	30, // 38: tidemill.v1.PartitionUpdate.failed:type_name -> tidemill.v1.FailedRecord
+	26, // 39: tidemill.v1.PartitionUpdate.outputs:type_name -> tidemill.v1.OutputList
+	27, // 40: tidemill.v1.PartitionUpdate.dead_letters:type_name -> tidemill.v1.GivenUpInput
+	43, // 41: tidemill.v1.RefusedOutput.error:type_name -> tidemill.v1.Error
+	33, // 42: tidemill.v1.ConsumeStreamResponse.assigned:type_name -> tidemill.v1.PartitionAssignment
+	34, // 43: tidemill.v1.ConsumeStreamResponse.deliveries:type_name -> tidemill.v1.PartitionDelivery
+	36, // 44: tidemill.v1.ConsumeStreamResponse.committed:type_name -> tidemill.v1.AssignmentOffset
+	10, // 45: tidemill.v1.ConsumeStreamResponse.failures:type_name -> tidemill.v1.ConsumeFailure
+	31, // 46: tidemill.v1.ConsumeStreamResponse.verdicts:type_name -> tidemill.v1.RecordVerdict
+	29, // 47: tidemill.v1.ConsumeStreamResponse.loss_reasons:type_name -> tidemill.v1.LossReason
+	28, // 48: tidemill.v1.PartitionAssignment.refused:type_name -> tidemill.v1.RefusedOutput
+	47, // 49: tidemill.v1.PartitionDelivery.gap:type_name -> tidemill.v1.Gap
+	49, // 50: tidemill.v1.PartitionDelivery.batches:type_name -> tidemill.v1.FetchedBatch
+	41, // 51: tidemill.v1.PartitionDelivery.records:type_name -> tidemill.v1.Record
+	35, // 52: tidemill.v1.PartitionDelivery.redriven:type_name -> tidemill.v1.RedrivenRecord
+	27, // 53: tidemill.v1.PartitionDelivery.pending_letter:type_name -> tidemill.v1.GivenUpInput
+	8,  // 54: tidemill.v1.PublishDeadLetterRequest.record:type_name -> tidemill.v1.PartitionOffset
+	3,  // 55: tidemill.v1.Messages.Publish:input_type -> tidemill.v1.PublishRequest
+	6,  // 56: tidemill.v1.Messages.Consume:input_type -> tidemill.v1.ConsumeRequest
+	13, // 57: tidemill.v1.Messages.Commit:input_type -> tidemill.v1.CommitRequest
+	14, // 58: tidemill.v1.Messages.CommitProgress:input_type -> tidemill.v1.CommitProgressRequest
+	1,  // 59: tidemill.v1.Messages.InitPublisher:input_type -> tidemill.v1.InitPublisherRequest
+	17, // 60: tidemill.v1.Messages.PublishBatch:input_type -> tidemill.v1.PublishBatchRequest
+	21, // 61: tidemill.v1.Messages.ConsumeStream:input_type -> tidemill.v1.ConsumeStreamRequest
+	37, // 62: tidemill.v1.Messages.PublishDeadLetter:input_type -> tidemill.v1.PublishDeadLetterRequest
+	4,  // 63: tidemill.v1.Messages.Publish:output_type -> tidemill.v1.PublishResponse
+	9,  // 64: tidemill.v1.Messages.Consume:output_type -> tidemill.v1.ConsumeResponse
+	15, // 65: tidemill.v1.Messages.Commit:output_type -> tidemill.v1.CommitResponse
+	15, // 66: tidemill.v1.Messages.CommitProgress:output_type -> tidemill.v1.CommitResponse
+	2,  // 67: tidemill.v1.Messages.InitPublisher:output_type -> tidemill.v1.InitPublisherResponse
+	19, // 68: tidemill.v1.Messages.PublishBatch:output_type -> tidemill.v1.PublishBatchResponse
+	32, // 69: tidemill.v1.Messages.ConsumeStream:output_type -> tidemill.v1.ConsumeStreamResponse
+	38, // 70: tidemill.v1.Messages.PublishDeadLetter:output_type -> tidemill.v1.PublishDeadLetterResponse
+	63, // [63:71] is the sub-list for method output_type
+	55, // [55:63] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_messages_proto_init() }
@@ -3235,15 +3672,17 @@ func file_tidemill_v1_messages_proto_init() {
 	file_tidemill_v1_messages_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[10].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[21].OneofWrappers = []any{}
 	file_tidemill_v1_messages_proto_msgTypes[24].OneofWrappers = []any{}
-	file_tidemill_v1_messages_proto_msgTypes[28].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[25].OneofWrappers = []any{}
+	file_tidemill_v1_messages_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_messages_proto_rawDesc), len(file_tidemill_v1_messages_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

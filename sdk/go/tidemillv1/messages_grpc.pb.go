@@ -36,7 +36,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Any broker serves these methods and forwards to partition owners and group coordinators itself. Delivery is at-least-once,
-// or exactly-once together with the Transactions service.
+// or exactly-once with a ConsumeStream that transforms, or together with the Transactions service.
 // A failure that a retry can cure has the status UNAVAILABLE. The text of every status includes the Tidemill error code.
 type MessagesClient interface {
 	// Writes records to a topic, each to the partition of its own key. Records with the same key keep their order. The broker
@@ -174,7 +174,7 @@ func (c *messagesClient) PublishDeadLetter(ctx context.Context, in *PublishDeadL
 // for forward compatibility.
 //
 // Any broker serves these methods and forwards to partition owners and group coordinators itself. Delivery is at-least-once,
-// or exactly-once together with the Transactions service.
+// or exactly-once with a ConsumeStream that transforms, or together with the Transactions service.
 // A failure that a retry can cure has the status UNAVAILABLE. The text of every status includes the Tidemill error code.
 type MessagesServer interface {
 	// Writes records to a topic, each to the partition of its own key. Records with the same key keep their order. The broker

@@ -1259,7 +1259,7 @@ type Queue struct {
 	DeadLetterTopic string `protobuf:"bytes,8,opt,name=dead_letter_topic,json=deadLetterTopic,proto3" json:"dead_letter_topic,omitempty"`
 	// Only in DescribeQueue.
 	Counts *QueueCounts `protobuf:"bytes,9,opt,name=counts,proto3" json:"counts,omitempty"`
-	// It accepts messages and delivers none. Only PauseQueue and ResumeQueue change this.
+	// It accepts messages and delivers none. Only PauseQueue, ResumeQueue and Groups.SetGroupPaused change this.
 	Paused bool `protobuf:"varint,10,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Who set up its dead-lettering. Absent if it has no dead-letter topic or exchange.
 	Owner *Owner `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -1560,6 +1560,7 @@ type QueuePartitionActivity struct {
 	StalledMs uint64 `protobuf:"varint,3,opt,name=stalled_ms,json=stalledMs,proto3" json:"stalled_ms,omitempty"`
 	// The failures of the message that has failed most often and is still in the queue. They reveal a message that keeps failing
 	// while others succeed. `count` is its number of deliveries up to the last failure. Absent if there is no such message.
+	// Messages that are given up are left out, even while they wait to become dead letters.
 	WorstMessage *HandlerFailures `protobuf:"bytes,4,opt,name=worst_message,json=worstMessage,proto3" json:"worst_message,omitempty"`
 	// With `worst_message`: that message's offset.
 	WorstOffset int64 `protobuf:"varint,5,opt,name=worst_offset,json=worstOffset,proto3" json:"worst_offset,omitempty"`
