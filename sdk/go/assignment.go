@@ -12,24 +12,27 @@ import (
 type assignment struct {
 	id        uint64
 	partition topicPartition
-	start     int64
 	grant     []byte
 	member    *membership
 	changed   signal                  // Wakes its turn: committed has risen, the member is confirmed, or interrupted is set.
 	ctx       context.Context         // For the handler.
 	cancel    context.CancelCauseFunc // Nil without CancelOnLoss.
+	outputs   *outputBuffer           // Nil unless the consumer transforms.
 
 	// A turn uses these for each record, without the lock.
 	processed   atomic.Int64
 	interrupted atomic.Bool // No further call may start.
 
 	// These belong to the turn while one runs. At other times, the dispatcher's mutex guards them.
-	backlog backlog
-	history failureHistory
+	backlog     backlog
+	history     failureHistory
+	refused     *pb.RefusedOutput // The failure that replaces the next call for its record.
+	awaitsStart bool              // OnAssigned is still to be called.
 
 	// The dispatcher's mutex guards these.
 	inbox               []arrival // Deliveries that have arrived during a turn.
-	received            int64     // No call covers this offset or a later one.
+	start               int64
+	received            int64 // No call covers this offset or a later one.
 	reported, committed int64
 	deadLettersUntil    int64 // The broker's dead letters before this offset are counted.
 	rewinds             uint64
@@ -50,25 +53,48 @@ func (d *dispatcher) newAssignment(from *pb.PartitionAssignment) *assignment {
 		member: d.member, changed: newSignal(), ctx: d.detached,
 		backlog:  backlog{partition: partition, decodedUntil: from.Offset},
 		received: from.Offset, reported: from.Offset, committed: from.Offset,
+		refused: from.Refused, awaitsStart: d.config.OnAssigned != nil,
 	}
 	a.processed.Store(from.Offset)
+	if d.transform != nil {
+		a.outputs = &outputBuffer{byTopic: map[string]lastList{}}
+	}
 	if d.config.CancelOnLoss {
 		a.ctx, a.cancel = context.WithCancelCause(d.detached)
 	}
 	return a
 }
 
-// markProcessed notes progress without reporting it. Only a turn calls it.
+// markProcessed notes progress, and a transformation's outputs with it, without reporting it. Only a turn calls it.
 func (a *assignment) markProcessed(offset int64) {
+	if o := a.outputs; o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.keep(a.backlog.letters)
+		a.backlog.letters = nil
+	}
 	if offset > a.processed.Load() {
 		a.processed.Store(offset)
 	}
 }
 
+// takeProgress returns the progress, and removes the outputs and dead letters that it newly covers.
+func (a *assignment) takeProgress() (processed int64, outputs []*pb.OutputList, letters []*pb.GivenUpInput) {
+	if o := a.outputs; o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		outputs, letters = o.take()
+	}
+	return a.processed.Load(), outputs, letters
+}
+
 // update returns the update that is sent next, with the current progress in it.
 // This method and the following ones need the dispatcher's mutex.
 func (a *assignment) update() *pb.PartitionUpdate {
-	update, processed := a.member.openUpdate(a.id), a.processed.Load()
+	update := a.member.openUpdate(a.id)
+	var processed int64
+	processed, update.Outputs, update.DeadLetters = a.takeProgress()
+	a.member.unsent.Add(int64(outputWeight(update)))
 	if processed > a.reported {
 		update.Failing, a.reported = false, processed
 	}
@@ -106,6 +132,16 @@ func (a *assignment) hold(action pb.PartitionAction) {
 	a.update().Action = action
 	a.held, a.rewinds, a.inbox = action, a.rewinds+1, nil
 	a.backlog.rewind()
+}
+
+// seek drops the records, and continues at another offset. Only a turn calls it, before the first record.
+func (a *assignment) seek(offset int64) {
+	a.update().Seek = &offset
+	a.processed.Store(offset)
+	a.start, a.received, a.reported = offset, offset, offset
+	a.committed = min(a.committed, offset-1)
+	a.rewinds++
+	a.inbox, a.backlog = nil, backlog{partition: a.partition, decodedUntil: offset}
 }
 
 func (a *assignment) resume() {

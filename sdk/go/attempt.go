@@ -31,7 +31,7 @@ type reply struct {
 func (l *lane) start(r *request, afterPrevious bool) {
 	a := &attempt{afterPrevious: afterPrevious, ended: make(chan struct{})}
 	r.attempt = a
-	ctx, cancel := context.WithTimeout(l.client.abandoned, min(max(time.Until(r.deadline), minAttemptTimeout), attemptTimeout))
+	ctx, cancel := l.client.attemptContext(r.deadline)
 	go func() {
 		defer close(a.ended)
 		defer cancel()
@@ -44,6 +44,10 @@ func (l *lane) start(r *request, afterPrevious bool) {
 			a.err = incompleteResponse()
 		}
 	}()
+}
+
+func (c *Client) attemptContext(deadline time.Time) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.abandoned, min(max(time.Until(deadline), minAttemptTimeout), attemptTimeout))
 }
 
 func incompleteResponse() *Error {

@@ -10,12 +10,13 @@ import (
 // backlog holds the unprocessed records of an assignment, and decodes them only when they are about to be handled.
 type backlog struct {
 	partition    topicPartition
-	records      []ConsumedRecord // Those that are decoded.
-	decodedUntil int64            // Every earlier offset is processed or in records.
-	queue        []arrival        // The deliveries that are not completely decoded.
-	queued       int              // The sum of their counts.
-	reader       *deliveryReader  // Of the first delivery, or nil.
-	gapsUntil    int64            // The gaps before this offset have been reported.
+	records      []ConsumedRecord   // Those that are decoded.
+	decodedUntil int64              // Every earlier offset is processed or in records.
+	queue        []arrival          // The deliveries that are not completely decoded.
+	queued       int                // The sum of their counts.
+	reader       *deliveryReader    // Of the first delivery, or nil.
+	gapsUntil    int64              // The gaps before this offset have been reported.
+	letters      []*pb.GivenUpInput // For a transformation: the dead letters of the records that were passed since the last progress.
 }
 
 type arrival struct {
@@ -57,6 +58,9 @@ func (b *backlog) peek(limit int, n *notifier) ([]ConsumedRecord, error) {
 			if gap := head.Gap; gap != nil && gap.To > b.gapsUntil {
 				gap.From, b.gapsUntil = max(gap.From, b.gapsUntil), gap.To
 				n.gap(b.partition, gap)
+			}
+			if head.PendingLetter != nil && head.Offset >= b.decodedUntil {
+				b.letters = append(b.letters, head.PendingLetter)
 			}
 		}
 		last := len(b.records)

@@ -11,10 +11,12 @@ import (
 const (
 	// The encoded records of a request. With its other fields, it stays below 1 MiB, which is nginx's default limit.
 	maxRequestBytes = 1<<20 - 16<<10
-	// The limit for Publish and Send.
+	// The limit for Send.
 	maxRequestRecords = 10_000
 	// The limit for PublishBatch.
 	maxBatchRecords = 32_768
+	// The limit for Publish, and for the outputs in a request.
+	maxListRecords = 100_000
 	// Results are allocated in groups of up to this many.
 	maxResultGroup = 256
 )

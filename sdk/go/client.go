@@ -24,12 +24,15 @@ type Client struct {
 	queues          pb.QueuesClient
 	log             *slog.Logger
 	traceparent     func(context.Context) string
+	tracer          Tracer
+	stallLimit      time.Duration
 	deliveryTimeout time.Duration
 	closeTimeout    time.Duration
 	room            room
 	rotation        rotation
 	counters        counters
 	pauses          pauses
+	unobserved      unobserved
 
 	closing      context.Context // Ends when Close is called.
 	stopAll      context.CancelFunc
@@ -38,13 +41,13 @@ type Client struct {
 	shutdown     func() error
 	disconnected chan struct{} // Closed when Close has finished.
 
-	mu         sync.Mutex // Also guards the batches of the lanes.
-	lanes      map[destination]*lane
-	unreported error // The first failure of an asynchronous call since the last Flush.
-	running    int   // Calls that run handlers, and those that create a topic or queue.
-	callEnded  sync.Cond
-	closed     bool
-	cutShort   abandonment
+	mu        sync.Mutex // Also guards the batches of the lanes.
+	lanes     map[destination]*lane
+	direct    map[*outcomes]int // The running writes outside the lanes, with their numbers of records.
+	running   int               // Calls that run handlers, and those that create a topic or queue.
+	callEnded sync.Cond
+	closed    bool
+	cutShort  abandonment
 }
 
 // Connect returns a client. The zero Config takes all settings from the environment.
@@ -65,11 +68,12 @@ func Connect(config Config) (*Client, error) {
 	}
 	config.Logger = cmp.Or(config.Logger, slog.Default())
 	c := &Client{
-		log: config.Logger, traceparent: config.Traceparent,
+		log: config.Logger, traceparent: config.Traceparent, tracer: config.Tracer, stallLimit: stallLimit,
 		deliveryTimeout: cmp.Or(config.DeliveryTimeout, defaultDeliveryTimeout),
 		closeTimeout:    config.CloseTimeout,
 		disconnected:    make(chan struct{}),
 		lanes:           map[destination]*lane{},
+		direct:          map[*outcomes]int{},
 	}
 	conn, err := dial(config, &c.rotation)
 	if err != nil {

@@ -76,6 +76,11 @@ func TestWithASecureCluster(t *testing.T) {
 		"a failed record is retried, skipped or stops":    failingHandler,
 		"a FIFO key keeps its order after a failure":      fifoWorker,
 		"a transformation writes each output once":        transformation,
+		"an idempotency key stores a record once":         idempotentPublish,
+		"an atomic write stores all records":              atomicPublish,
+		"a partition starts at a stored position":         chosenStart,
+		"a read covers one day":                           replayedDay,
+		"a read catches up and follows":                   followedTable,
 		"a closed client refuses calls":                   closedClient,
 		"a bad record in a list becomes a dead letter":    deadLetter,
 		"a paused topic waits until it is resumed":        pausedTopic,
@@ -181,23 +186,33 @@ func fifoWorker(t *testing.T, client *tidemill.Client) {
 
 func transformation(t *testing.T, client *tidemill.Client) {
 	values := fill(t, client, "inputs", 20)
-	check(t, client.CreateTopic(t.Context(), "outputs", tidemill.TopicConfig{}))
+	check(t, client.CreateTopic(t.Context(), "outputs", tidemill.TopicConfig{Settings: map[string]string{"max.message.bytes": "4096"}}))
+	check(t, client.CreateTopic(t.Context(), "bad-inputs", tidemill.TopicConfig{}))
 	ctx, stop := limited(t)
 	ended, failed := make(chan error), false
 	go func() {
-		config := tidemill.ConsumeConfig{Topics: []string{"inputs"}, Group: "copiers"}
-		ended <- client.Transform(ctx, "copier", config, func(_ context.Context, input tidemill.ConsumedRecord) ([]tidemill.Output, error) {
+		config := tidemill.ConsumeConfig{Topics: []string{"inputs"}, Group: "copiers", DeadLetterTopic: "bad-inputs", MaxAttempts: 2}
+		ended <- client.Transform(ctx, "", config, func(_ context.Context, input tidemill.ConsumedRecord) ([]tidemill.Output, error) {
 			outputs := []tidemill.Output{{Topic: "outputs", Value: input.Value}}
-			if input.Offset == 10 && !failed {
+			switch {
+			case input.Offset == 0:
+				return outputs, tidemill.Reject(errors.New("bad"))
+			case input.Offset == 1:
+				return append(outputs, tidemill.Output{Topic: "outputs", Value: make([]byte, 8192)}), nil
+			case input.Offset == 10 && !failed:
 				failed = true
 				return outputs, errors.New("the first attempt fails")
 			}
 			return outputs, nil
 		})
 	}()
-	equal(t, read(t, client, "outputs", len(values)), values)
+	equal(t, read(t, client, "outputs", len(values)-2), values[2:])
 	stop()
 	check(t, <-ended)
+	equal(t, stored(t, client, "bad-inputs"), values[:2])
+	if n := client.Counters(); n.Published != 38 || n.DeadLetters != 2 {
+		t.Errorf("the counters are %+v", n)
+	}
 }
 
 func closedClient(t *testing.T, client *tidemill.Client) {

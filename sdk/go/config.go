@@ -41,6 +41,8 @@ type Config struct {
 	CloseTimeout time.Duration
 	// Traceparent returns the W3C trace context for a record that has none, or "". It gets the context of the publishing call.
 	Traceparent func(context.Context) string
+	// Tracer runs each write in a span, and supplies the record's trace context before Traceparent does.
+	Tracer Tracer
 	// Logger receives warnings about retries, gaps and failed handlers. The default is [slog.Default].
 	Logger *slog.Logger
 

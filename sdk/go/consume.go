@@ -82,6 +82,10 @@ type ConsumeConfig struct {
 	OnGap func(Gap)
 	// OnUnreadable is called about every 10 seconds for a partition that cannot be read. The consumer keeps trying.
 	OnUnreadable func(topic string, partition uint32, err error)
+	// OnAssigned chooses where a newly assigned partition starts, for offsets that are stored elsewhere. It gets the offset at
+	// which the group would start, and returns that or the Position of the first record to handle. It runs like a call of the
+	// handler, and its error stops the consumer.
+	OnAssigned func(ctx context.Context, topic string, partition uint32, offset int64) (int64, error)
 
 	// Concurrency is how many partitions are handled at once, each in order, up to 10,000. The default is 1.
 	Concurrency int

@@ -282,19 +282,19 @@ func TestInvalidOptionsAreRefusedByName(t *testing.T) {
 	for field, failures := range map[string][]error{
 		"Concurrency": {
 			single(ConsumeConfig{Concurrency: -1}), single(ConsumeConfig{Concurrency: 10_001}),
-			client.Transform(ctx, "id", complete(ConsumeConfig{Concurrency: 2}), nil),
 		},
 		"BatchSize": {single(ConsumeConfig{BatchSize: 1}), lists(ConsumeConfig{BatchSize: 100_001})},
 		"BatchWait": {single(ConsumeConfig{BatchWait: -1}), lists(ConsumeConfig{BatchWait: time.Hour})},
 		"GiveUpAfter": {
 			single(ConsumeConfig{GiveUpAfter: time.Hour}), single(ConsumeConfig{DeadLetterTopic: "d", GiveUpAfter: time.Hour, MaxAttempts: 1}),
 			single(ConsumeConfig{DeadLetterTopic: "d", GiveUpAfter: time.Second - 1}), single(ConsumeConfig{DeadLetterTopic: "d", GiveUpAfter: maxGiveUpAfter + 1}),
-			client.Transform(ctx, "id", complete(ConsumeConfig{GiveUpAfter: time.Hour}), nil), client.CreateQueue(ctx, "q", QueueConfig{GiveUpAfter: -1}),
+			client.Transform(ctx, "id", complete(ConsumeConfig{GiveUpAfter: time.Hour}), noOutputs), client.CreateQueue(ctx, "q", QueueConfig{GiveUpAfter: -1}),
 		},
 		"MaxAttempts":     {single(ConsumeConfig{MaxAttempts: 1}), single(ConsumeConfig{MaxAttempts: -1, DeadLetterTopic: "d"})},
 		"DeadLetterTopic": {single(ConsumeConfig{DeadLetterTopic: "t"}), single(ConsumeConfig{DeadLetterTopic: "t.dead", Pattern: "x|t.*"})},
-		"AtMostOnce":      {single(ConsumeConfig{AtMostOnce: true, DeadLetterTopic: "d"})},
-		"CancelOnLoss":    {single(ConsumeConfig{AtMostOnce: true, CancelOnLoss: true}), client.Transform(ctx, "id", complete(ConsumeConfig{CancelOnLoss: true}), nil)},
+		"AtMostOnce":      {single(ConsumeConfig{AtMostOnce: true, DeadLetterTopic: "d"}), client.Transform(ctx, "", complete(ConsumeConfig{AtMostOnce: true}), noOutputs)},
+		"CancelOnLoss":    {single(ConsumeConfig{AtMostOnce: true, CancelOnLoss: true})},
+		"OnCaughtUp":      {read(ReadConfig{UntilTime: time.Now(), OnCaughtUp: func() {}})},
 		"Prefetch":        {client.Work(ctx, WorkConfig{Prefetch: 10_001}, nil)},
 		"Offset":          {read(ReadConfig{Offset: new(int64(1))}), read(ReadConfig{Offset: new(int64(-1)), Partition: new(uint32(0))})},
 	} {

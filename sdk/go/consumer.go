@@ -15,13 +15,14 @@ const revokeTimeout = 5 * time.Minute
 // stopped carries an error that ends a consumer, such as the handler's after Stop. It does not unwrap, so it is never retried.
 type stopped struct{ error }
 
-// handlers has one of the two kinds of handler.
+// handlers has one of the kinds of handler.
 type handlers struct {
-	single func(context.Context, ConsumedRecord) error
-	list   func(context.Context, []ConsumedRecord) error
+	single    func(context.Context, ConsumedRecord) error
+	list      func(context.Context, []ConsumedRecord) error
+	transform func(context.Context, ConsumedRecord) ([]Output, error)
 }
 
-// consumer has the rules for calling a handler. A dispatcher applies them to ConsumeStream, and a transformation to Consume.
+// consumer has the rules for calling a handler. A dispatcher applies them to ConsumeStream.
 type consumer struct {
 	handlers
 	notifier
@@ -46,7 +47,9 @@ func (c *consumer) run(ctx context.Context) error {
 	return c.dispatch(ctx)
 }
 
-func (c *consumer) canReopen(err error) bool { return c.streams.canRetry(err) || lostPartition(err) }
+func (c *consumer) canReopen(err error) bool {
+	return c.streams.canRetry(err) || hasCode(err, "FENCED_MEMBER", "UNKNOWN_MEMBER")
+}
 
 func (c *consumer) request() *pb.ConsumeRequest {
 	return &pb.ConsumeRequest{
@@ -102,7 +105,8 @@ func (c *consumer) listLimit(position int64, history *failureHistory) int {
 }
 
 // call passes records to the handler. It returns the next step, and the handler's error.
-func (c *consumer) call(ctx context.Context, records []ConsumedRecord, history *failureHistory) (step, error) {
+func (c *consumer) call(a *assignment, records []ConsumedRecord) (step, error) {
+	ctx, history := a.ctx, &a.history
 	if failed := &history.record; failed.givenUp {
 		if failed.position == records[0].Position {
 			return stepDeadLetter, nil
@@ -111,12 +115,18 @@ func (c *consumer) call(ctx context.Context, records []ConsumedRecord, history *
 		*failed = failedRecord{}
 	}
 	err := c.client.invoke(len(records), func() error {
+		if c.transform != nil {
+			return c.callTransform(a, records[0])
+		}
 		if c.list == nil {
 			return c.single(ctx, records[0])
 		}
 		return c.list(ctx, slices.Clone(records)) // The handler may keep or reorder its list.
 	})
 	if ctx.Err() != nil {
+		if a.outputs != nil {
+			a.outputs.unstage()
+		}
 		return stepAbandon, nil // A handler that returns after it was cancelled may not have done its work.
 	}
 	if err == nil {

@@ -64,10 +64,12 @@ func (c *consumer) warnOfGoneRecord(neighbour ConsumedRecord, position int64) {
 
 // noteDeadLetter logs and counts a record that the broker has given up. The broker can repeat that delivery after a pause or on
 // the next stream. It needs the mutex.
-func (d *dispatcher) noteDeadLetter(a *assignment, position int64) {
-	if position >= a.deadLettersUntil {
+func (d *dispatcher) noteDeadLetter(a *assignment, delivery *pb.PartitionDelivery) {
+	if position := delivery.Offset; position >= a.deadLettersUntil {
 		a.deadLettersUntil = position + 1
-		d.client.counters.deadLetters.Add(1)
+		if delivery.PendingLetter == nil { // A transformation's is counted when it is committed.
+			d.client.counters.deadLetters.Add(1)
+		}
 		d.log.Warn("the broker has made the record a dead letter", "topic", a.partition.topic, "partition", a.partition.index, "position", position)
 	}
 }

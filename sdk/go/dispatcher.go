@@ -155,6 +155,9 @@ func (d *dispatcher) reconcile(a *assignment) bool {
 		a.backlog.add(arrived)
 	}
 	a.inbox = nil
+	if occupant == nil && a.awaitsStart {
+		return true
+	}
 	if occupant != nil || a.backlog.isEmpty() {
 		return false
 	}

@@ -69,6 +69,11 @@ func FromGRPC(err error) error {
 
 const upgradeAdvice = "upgrade the brokers to this library's release"
 
+// unsupported is the failure for something that the broker has not confirmed.
+func unsupported(ability string) *Error {
+	return &Error{Code: "UNSUPPORTED", Message: "the broker cannot " + ability + ": " + upgradeAdvice}
+}
+
 // The statuses that keep their meaning without Tidemill's details.
 var plainStatuses = map[codes.Code]string{
 	codes.InvalidArgument:  "INVALID_ARGUMENT",
@@ -125,6 +130,10 @@ func itemError(e *pb.Error) *Error {
 
 func invalid(format string, args ...any) *Error {
 	return &Error{Code: "INVALID_ARGUMENT", Message: fmt.Sprintf(format, args...)}
+}
+
+func tooLarge(format string, args ...any) *Error {
+	return &Error{Code: "MESSAGE_TOO_LARGE", Message: fmt.Sprintf(format, args...)}
 }
 
 // checkCount validates a field for which 0 selects the default.

@@ -60,18 +60,6 @@ func expectReleases(t *testing.T, released calls[pb.ReleaseRequest], want map[st
 	expectEqual(t, "releases", got, want)
 }
 
-// transformOne runs a transformation for a record at offset 7 until it ends.
-func transformOne(t *testing.T, onFailure func(ConsumedRecord, error, int) Action, function inHandler) error {
-	client, _ := script{
-		pb.Messages_Consume_FullMethodName: sendAndStay(&pb.ConsumeResponse{Records: []*pb.ConsumedRecord{{Topic: "t", Offset: 7}}}),
-	}.connect(t, Config{})
-	config := ConsumeConfig{Topics: []string{"t"}, Group: "g", OnFailure: onFailure}
-	return client.Transform(t.Context(), "id", config, func(_ context.Context, r ConsumedRecord) ([]Output, error) {
-		expectEqual(t, "offset and position", []int64{r.Offset, r.Position}, []int64{7, 7})
-		return nil, function()
-	})
-}
-
 func TestWhateverAHandlerRaisesIsAFailureOfItsRecord(t *testing.T) {
 	for name, fail := range ordinaryFailures {
 		t.Run(name+" in a consumer", func(t *testing.T) {
@@ -91,13 +79,12 @@ func TestWhateverAHandlerRaisesIsAFailureOfItsRecord(t *testing.T) {
 			expectEqual(t, "the worker's error", next(t, ended), nil)
 		})
 		t.Run(name+" in a transformation", func(t *testing.T) {
-			t.Parallel()
-			var failures []error
-			err := transformOne(t, func(_ ConsumedRecord, err error, attempt int) Action {
-				failures = append(failures, err)
-				return []Action{1: Retry, 2: Stop}[attempt]
-			}, fail)
-			expectEqual(t, "the second failure", failures[1:], []error{err})
+			c := startTransforming(t, ConsumeConfig{})
+			c.deliver(delivery(100, 0, 0, 1))
+			c.expectCall(0, 0) <- fail
+			c.expectCall(0, 0) <- returned{keyed("k", 0)}
+			c.expectOutputs(100, 1, "out k from 0")
+			c.finish()
 		})
 	}
 }
@@ -114,11 +101,10 @@ func TestGoexitCancelsTheStreamOnceTheEarlierProgressIsCommitted(t *testing.T) {
 	expectEqual(t, "counters", c.Counters(), Counters{Handled: 1, HandlerFailures: 1})
 }
 
-func TestGoexitEndsAWorkerOrTransformationWithAnError(t *testing.T) {
+func TestGoexitEndsAWorkerWithAnError(t *testing.T) {
 	released, ended := startWorker(t.Context(), t, exit)
 	expectReleases(t, released, map[string]bool{"a": true, "b": false})
 	expectEqual(t, "the worker's error", errors.Is(next(t, ended), errExited), true)
-	expectEqual(t, "the transformation's error", transformOne(t, nil, exit), errExited)
 }
 
 func TestACallbackThatDoesNotReturnEndsItsConsumerWithAnError(t *testing.T) {
@@ -142,7 +128,6 @@ func TestACallbackThatDoesNotReturnEndsItsConsumerWithAnError(t *testing.T) {
 				expectEqual(t, "the error", fmt.Sprint(next(t, c.ended)), want)
 			})
 		}
-		expectEqual(t, "the transformation's error", fmt.Sprint(transformOne(t, config.OnFailure, func() error { return errBad })), want)
 	}
 }
 

@@ -83,7 +83,7 @@ func checkHeaders(headers Headers, traceparent string, payloadBytes int) (Header
 		size += int64(len(header.Key)+len(header.Value)) + headerOverheadBytes
 	}
 	if size > maxRecordBytes {
-		return nil, 0, &Error{Code: "MESSAGE_TOO_LARGE", Message: "the record is larger than the limit of 16 MiB for a request"}
+		return nil, 0, tooLarge("the record is larger than the limit of 16 MiB for a request")
 	}
 	return headers, size, nil
 }
@@ -100,14 +100,7 @@ func (it *item) appendTo(list []byte) []byte {
 	if it.message != nil {
 		return append(list, it.message...)
 	}
-	length := optionalLength(it.key) + optionalLength(it.value)
-	for _, header := range it.headers {
-		length += fieldLength(headerLength(header))
-	}
-	if it.timestampMs != 0 {
-		length += 1 + protowire.SizeVarint(uint64(it.timestampMs))
-	}
-	list = beginField(list, listRecordsField, length)
+	list = beginField(list, listRecordsField, it.recordLength())
 	list = appendOptional(appendOptional(list, keyField, it.key), valueField, it.value)
 	for _, header := range it.headers {
 		list = beginField(list, recordHeadersField, headerLength(header))
@@ -118,6 +111,20 @@ func (it *item) appendTo(list []byte) []byte {
 		list = protowire.AppendVarint(protowire.AppendTag(list, recordTimestampField, protowire.VarintType), uint64(it.timestampMs))
 	}
 	return list
+}
+
+// encodedBytes returns the size of a record in a RecordList.
+func (it *item) encodedBytes() int { return fieldLength(it.recordLength()) }
+
+func (it *item) recordLength() int {
+	length := optionalLength(it.key) + optionalLength(it.value)
+	for _, header := range it.headers {
+		length += fieldLength(headerLength(header))
+	}
+	if it.timestampMs != 0 {
+		length += 1 + protowire.SizeVarint(uint64(it.timestampMs))
+	}
+	return length
 }
 
 // fieldLength adds the tag, which has one byte for all these fields, and the length to a field's content.

@@ -2,7 +2,6 @@ package tidemill
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sort"
 	"time"
@@ -58,23 +57,6 @@ type lane struct {
 	maxFlight  int           // The requests in flight that the broker allows.
 	latest     *pb.Publisher // From the broker. It routes a request that joins the flight.
 	failure    error         // Of the last attempt, if that failed.
-}
-
-// enqueue waits for room and copies the item into its lane.
-func (c *Client) enqueue(ctx context.Context, to destination, it *item, async bool) (*Result, error) {
-	if err := c.room.acquire(ctx, to, it.size); err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if abandoned := c.abandoned.Err() != nil; abandoned || c.closed {
-		c.room.release(to, it.size)
-		if abandoned {
-			return nil, c.limitError("the record was not accepted")
-		}
-		return nil, ErrClosed
-	}
-	return c.laneTo(to).add(it, async), nil
 }
 
 // laneTo returns the destination's lane, and starts it if there is none. It needs the client's mutex.
@@ -186,33 +168,19 @@ func (l *lane) succeedAll(b *batch, response *pb.PublishBatchResponse) {
 
 func (l *lane) succeed(r *request, i int, position Position) {
 	l.client.counters.published.Add(1)
-	l.resolve(r, i, position, nil)
+	r.batch.outcomes.set(r.index(i), position)
+	l.markResolved(r, i)
 }
 
-// fail resolves a record with the cause, or with the time limit of closing if that has passed.
 func (l *lane) fail(r *request, i int, cause error) {
 	c, state := l.client, r.state(i)
-	if c.abandoned.Err() != nil {
-		detail := "the record was not confirmed"
-		if last := cmp.Or(state.failure, l.failure); last != nil {
-			detail = "the last error was: " + last.Error()
-		}
-		cause = c.limitError(detail)
-		c.mu.Lock()
-		if state.inDoubt {
-			c.cutShort.unknown++
-		} else {
-			c.cutShort.notWritten++
-		}
-		c.mu.Unlock()
-	}
-	c.counters.publishFailures.Add(1)
-	l.resolve(r, i, Position{}, c.failedWrite(cause, state.inDoubt, r.batch.entries[r.index(i)].async))
+	err := c.countFailure(cause, cmp.Or(state.failure, l.failure), state.inDoubt)
+	c.fail(r.batch.outcomes, r.index(i), err, r.batch.entries[r.index(i)].async)
+	l.markResolved(r, i)
 }
 
-func (l *lane) resolve(r *request, i int, position Position, err error) {
+func (l *lane) markResolved(r *request, i int) {
 	r.state(i).resolved = true
-	r.batch.outcomes.set(r.index(i), position, err)
 	l.countResolved(r.batch, 1)
 }
 

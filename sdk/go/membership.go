@@ -28,6 +28,7 @@ type membership struct {
 	// A turn reads these before each call, without the lock.
 	created        time.Time
 	confirmedUntil atomic.Int64 // In nanoseconds since created.
+	unsent         atomic.Int64 // The weight of the outputs in the outbox.
 }
 
 func newMembership() *membership {
@@ -43,9 +44,10 @@ func (m *membership) age() time.Duration { return time.Since(m.created) }
 func (m *membership) isConfirmed(age time.Duration) bool { return int64(age) < m.confirmedUntil.Load() }
 
 // openUpdate returns an unsent update that has no action yet. The broker applies an action after the progress, so nothing can be added to it.
+// The same holds for a seek. An update with outputs is complete too, so that none outgrows a request.
 func (m *membership) openUpdate(id uint64) *pb.PartitionUpdate {
 	update := m.lastUpdates[id]
-	if update == nil || update.Action != pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED {
+	if update == nil || update.Action != pb.PartitionAction_PARTITION_ACTION_UNSPECIFIED || update.Seek != nil || outputWeight(update) > 0 {
 		update = &pb.PartitionUpdate{Assignment: id}
 		m.outbox, m.lastUpdates[id] = append(m.outbox, update), update
 		m.wake.raise()
@@ -56,6 +58,7 @@ func (m *membership) openUpdate(id uint64) *pb.PartitionUpdate {
 func (m *membership) takeOutbox() (updates []*pb.PartitionUpdate, commitNow bool) {
 	updates, commitNow, m.outbox, m.commitNow = m.outbox, m.commitNow, nil, false
 	clear(m.lastUpdates)
+	m.unsent.Store(0)
 	return updates, commitNow
 }
 
@@ -68,13 +71,19 @@ func (m *membership) hasUncommitted() bool {
 	return false
 }
 
-// resumption returns what the next stream presents.
+// resumption returns what the next stream presents, and drops the outputs that its progress covers. If those were not committed,
+// the broker assigns their partitions again.
 func (m *membership) resumption() *pb.Resumption {
 	m.streams++
 	resumption := &pb.Resumption{Token: m.token, Stream: m.streams}
+	for _, update := range m.outbox {
+		update.Outputs, update.DeadLetters = nil, nil
+	}
+	m.unsent.Store(0)
 	for _, a := range m.byID {
+		processed, _, _ := a.takeProgress()
 		resumption.Assignments = append(resumption.Assignments, &pb.ResumedAssignment{
-			Id: a.id, Grant: a.grant, Processed: a.processed.Load(), Received: a.received, Revoked: a.revoked,
+			Id: a.id, Grant: a.grant, Processed: processed, Received: a.received, Revoked: a.revoked,
 		})
 	}
 	return resumption
@@ -112,8 +121,14 @@ func (d *dispatcher) mustResume() bool {
 	return d.member.hasUncommitted()
 }
 
-// apply applies a response, and returns the partitions whose records may repeat.
-func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []topicPartition) {
+func (d *dispatcher) wakeTurns() {
+	for _, a := range d.busy {
+		a.changed.raise()
+	}
+}
+
+// apply applies a response, and returns the assignments whose records may repeat.
+func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []*assignment) {
 	m, now := d.member, time.Now()
 	// A response can still name an assignment that the client has released.
 	change := func(id uint64, edit func(*assignment)) {
@@ -131,7 +146,7 @@ func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []topicPart
 	for _, delivery := range response.Deliveries {
 		change(delivery.Assignment, func(a *assignment) {
 			if delivery.DeadLetter {
-				d.noteDeadLetter(a, delivery.Offset)
+				d.noteDeadLetter(a, delivery)
 			}
 			if delivery.Rewinds >= a.rewinds {
 				a.inbox = append(a.inbox, arrival{delivery, now, countRecords(delivery)})
@@ -141,7 +156,9 @@ func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []topicPart
 	}
 	for _, committed := range response.Committed {
 		change(committed.Assignment, func(a *assignment) {
-			a.committed = max(a.committed, committed.Offset)
+			if committed.Offset <= a.processed.Load() { // A higher one is from before a seek.
+				a.committed = max(a.committed, committed.Offset)
+			}
 			a.changed.raise()
 		})
 	}
@@ -151,7 +168,7 @@ func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []topicPart
 	for _, id := range response.Lost {
 		change(id, func(a *assignment) {
 			if !a.ended || a.hasUncommitted() {
-				lost = append(lost, a.partition)
+				lost = append(lost, a)
 			}
 			a.end()
 			delete(m.byID, id)
@@ -166,9 +183,7 @@ func (d *dispatcher) apply(response *pb.ConsumeStreamResponse) (lost []topicPart
 	}
 	if response.Confirmed {
 		m.confirmedUntil.Store(int64(now.Sub(m.created) + confirmationLifetime))
-		for _, a := range d.busy {
-			a.changed.raise()
-		}
+		d.wakeTurns()
 	}
 	for _, id := range response.Released {
 		delete(m.byID, id)

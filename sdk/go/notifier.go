@@ -39,16 +39,3 @@ func (n *notifier) unreadable(f *pb.ConsumeFailure) {
 func (n *notifier) recreated(topic string) {
 	n.log.Warn("the topic was deleted and created again, so its offsets start over", "topic", topic)
 }
-
-// response reports everything in a response of Consume except its records.
-func (n *notifier) response(response *pb.ConsumeResponse) {
-	for _, topic := range response.RecreatedTopics {
-		n.recreated(topic)
-	}
-	for _, g := range response.Gaps {
-		n.gap(topicPartition{g.Topic, g.Partition}, g.Gap)
-	}
-	for _, f := range response.Failures {
-		n.unreadable(f)
-	}
-}

@@ -225,12 +225,12 @@ func TestRequestsBehindAHalvedOneGetNewPublishers(t *testing.T) {
 	write(p.expect("a", 2, false), 0)
 	p.expect("b", 3, false).respond <- refused
 	p.expect("c", 4, false).respond <- denied
-	p.expectOffsets("a", 0)
-	p.expectFailure("b", ErrNotWritten)
-	p.expectFailure("c", ErrNotWritten) // Its broken attempt cannot have written it.
 	if err := p.Flush(t.Context()); !hasCode(err, "KEY_REQUIRED") {
 		t.Errorf("Flush returned %v", err)
 	}
+	p.expectOffsets("a", 0)
+	p.expectFailure("b", ErrNotWritten)
+	p.expectFailure("c", ErrNotWritten) // Its broken attempt cannot have written it.
 	expectEqual(t, "counters", p.Counters(), Counters{Published: 1, PublishFailures: 2})
 }
 

@@ -3,19 +3,30 @@ package tidemill
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
+	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
+
+// How long a read with an end waits for its next delivery. It outlasts a transaction with the default timeout.
+const stallLimit = 90 * time.Second
 
 // ReadConfig says which records of a topic to read. The zero value reads all partitions from their earliest records, for ever.
 type ReadConfig struct {
 	Start     Start
 	Partition *uint32 // The default is all partitions.
 	Offset    *int64  // The first offset to read. It requires Partition, and takes precedence over Start.
-	// UntilEnd stops where the partitions ended when reading began.
+	// UntilEnd stops where the partitions ended when reading began. It waits for the transactions that are open before that end.
+	// The read is complete or it fails, with DEADLINE_EXCEEDED after 90 seconds without progress.
 	UntilEnd bool
+	// UntilTime is like UntilEnd, but also stops each partition before its first record from this time on.
+	UntilTime time.Time
+	// OnCaughtUp is called once, after the loop has had the records that UntilEnd would read, and with the same time limit.
+	// Reading then continues. It excludes UntilEnd and UntilTime.
+	OnCaughtUp func()
 
 	// OnGap is called for records that were deleted or lost before they were read. The default logs a warning.
 	OnGap func(Gap)
@@ -51,7 +62,9 @@ type reader struct {
 	caller     context.Context
 	yield      func(ConsumedRecord, error) bool
 	streams    reopener
-	next, ends offsets // For the next stream.
+	next, ends offsets     // For the next stream.
+	stall      *time.Timer // Runs while the reader waits for an end or to catch up. Nil if it does neither.
+	lastCause  error       // Since the last delivery.
 }
 
 // offsets has an offset for some partitions of a topic.
@@ -65,9 +78,12 @@ func (o offsets) list(topic string) (list []*pb.PartitionOffset) {
 }
 
 func (r *reader) run() error {
+	r.config.UntilEnd = r.config.UntilEnd || !r.config.UntilTime.IsZero()
 	switch offset := r.config.Offset; {
 	case r.topic == "":
 		return invalid("invalid topic: it must not be empty")
+	case r.config.UntilEnd && r.config.OnCaughtUp != nil:
+		return invalid("invalid OnCaughtUp: it cannot be combined with UntilEnd or UntilTime")
 	case offset == nil:
 	case r.config.Partition == nil:
 		return invalid("invalid Offset %d: it requires a Partition", *offset)
@@ -79,21 +95,33 @@ func (r *reader) run() error {
 	ctx, cancel := context.WithCancel(r.caller)
 	defer cancel()
 	defer context.AfterFunc(r.client.closing, cancel)()
-	for r.interruption() == nil {
+	if r.config.UntilEnd || r.config.OnCaughtUp != nil {
+		r.stall = time.AfterFunc(r.client.stallLimit, cancel)
+		defer r.stall.Stop()
+	}
+	for r.interruption() == nil && ctx.Err() == nil {
 		err := r.readStream(ctx)
 		if err == nil || errors.Is(err, errLoopLeft) {
 			return err
 		}
-		if r.interruption() != nil {
+		if r.interruption() != nil || ctx.Err() != nil {
 			break
 		}
-		if failure := r.client.convert(err); !failure.Retryable {
+		failure := r.client.convert(err)
+		if !failure.Retryable {
 			return failure
-		} else if !r.streams.pause(ctx, failure) {
-			break
 		}
+		r.lastCause = failure
+		r.streams.pause(ctx, failure)
 	}
-	return r.interruption()
+	if err := r.interruption(); err != nil {
+		return err
+	}
+	message := fmt.Sprintf("cannot read %s to its end: there was no progress for %v", r.topic, r.client.stallLimit)
+	if r.lastCause != nil {
+		message += "; the last error was: " + r.lastCause.Error()
+	}
+	return &Error{Code: "DEADLINE_EXCEEDED", Message: message, Retryable: true, cause: r.lastCause}
 }
 
 func (r *reader) interruption() error {
@@ -122,11 +150,18 @@ func (r *reader) readStream(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	start := &pb.ConsumeStreamStart{Consume: r.request(), UntilEnd: r.config.UntilEnd, Ends: r.ends.list(r.topic)}
+	start.ReportCaughtUp = r.config.OnCaughtUp != nil
+	if !r.config.UntilTime.IsZero() {
+		start.UntilMs = new(r.config.UntilTime.UnixMilli())
+	}
 	if r.config.Partition != nil {
 		start.Partitions = []uint32{*r.config.Partition}
 	}
 	partitions := map[uint64]uint32{} // By assignment.
 	stream, response, err := r.client.openConsumeStream(ctx, start)
+	if err == nil && (start.ReportCaughtUp || start.UntilMs != nil) && !response.SupportsModes {
+		return unsupported("read until a time, or report that a read has caught up")
+	}
 	for ; err == nil; response, err = stream.Recv() {
 		if err := r.receive(stream, response, partitions); err != nil {
 			return err
@@ -156,6 +191,7 @@ func (r *reader) receive(stream pb.Messages_ConsumeStreamClient, response *pb.Co
 		if err := r.emitDelivery(topicPartition{r.topic, partition}, delivery); err != nil {
 			return err
 		}
+		r.lastCause = nil
 		r.next[partition], r.streams.backoff = delivery.NextOffset, backoff{}
 		update := &pb.PartitionUpdate{Assignment: delivery.Assignment, Processed: &delivery.NextOffset}
 		if err := sendOn(stream, &pb.ConsumeStreamRequest{Updates: []*pb.PartitionUpdate{update}}); err != nil {
@@ -165,6 +201,9 @@ func (r *reader) receive(stream pb.Messages_ConsumeStreamClient, response *pb.Co
 	for _, id := range response.Lost {
 		// The topic was deleted, so its offsets mean nothing to a later stream.
 		if partition, assigned := partitions[id]; assigned {
+			if r.config.UntilEnd && r.next[partition] < r.ends[partition] {
+				return &Error{Code: "UNKNOWN_TOPIC", Message: "topic " + r.topic + " was deleted before it was read to its end"}
+			}
 			r.log.Warn("a partition no longer exists", "topic", r.topic, "partition", partition)
 			delete(partitions, id)
 			delete(r.next, partition)
@@ -172,12 +211,21 @@ func (r *reader) receive(stream pb.Messages_ConsumeStreamClient, response *pb.Co
 		}
 	}
 	for _, failure := range response.Failures {
+		r.lastCause = itemError(failure.Error)
 		r.unreadable(failure)
+	}
+	if caughtUp := r.config.OnCaughtUp; response.CaughtUp && caughtUp != nil {
+		r.stall.Stop()
+		r.stall, r.config.OnCaughtUp = nil, nil
+		caughtUp()
 	}
 	return nil
 }
 
 func (r *reader) emitDelivery(partition topicPartition, delivery *pb.PartitionDelivery) error {
+	if r.stall != nil && r.stall.Stop() { // The caller's own time does not count.
+		defer r.stall.Reset(r.client.stallLimit)
+	}
 	if delivery.Gap != nil {
 		r.gap(partition, delivery.Gap)
 	}

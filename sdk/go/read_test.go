@@ -4,7 +4,9 @@ import (
 	"context"
 	"io"
 	"iter"
+	"strings"
 	"testing"
+	"time"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
@@ -45,6 +47,24 @@ func TestAReaderResumesWithItsOffsetsAndEnds(t *testing.T) {
 		stream.responses <- step.end
 	}
 	expectEqual(t, "offsets and error", next(t, result), []any{[]int64{5, 6, 7, 8}, nil})
+}
+
+func TestAReadToTheEndFailsIfItCannotBeComplete(t *testing.T) {
+	t.Parallel()
+	assigned := []*pb.PartitionAssignment{{Id: 1, End: new(int64(3))}}
+	open := []*pb.ConsumeFailure{{Error: &pb.Error{Message: "a transaction is open"}}}
+	for want, first := range map[string]*response{
+		"no progress for 3s; the last error was: a transaction is open": {Assigned: assigned, Failures: open},
+		"deleted before it was read":                                    {Assigned: assigned, Lost: []uint64{1}},
+	} {
+		client, _ := script{pb.Messages_ConsumeStream_FullMethodName: sendAndStay(first)}.connect(t, Config{})
+		if first.Failures != nil {
+			client.stallLimit = 3 * time.Second
+		}
+		if _, err := collect(client.Read(t.Context(), "t", ReadConfig{UntilEnd: true})); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }
 
 func TestAReaderEndsWithTheErrorOfItsContextOrClient(t *testing.T) {

@@ -39,6 +39,9 @@ type Record struct {
 	Timestamp   time.Time // The default is the broker's current time.
 	Partition   *uint32   // The default is chosen by the key.
 	Traceparent string    // Stored as the header "traceparent", unless Headers has one.
+	// IdempotencyKey names this write in up to 128 bytes. The same key and record are stored only once within the topic's
+	// "dedup.window.ms", or else up to an hour. Such a record has a request of its own, and is not ordered with others.
+	IdempotencyKey string
 }
 
 // Message is a message to send to a queue.

@@ -38,7 +38,7 @@ func (c *consuming) reopen(want map[uint64]presented) {
 }
 
 func (c *consuming) resume() {
-	c.responses <- &response{Resumable: true, GivesUp: c.start.DeadLetterTopic != "", Confirmed: true}
+	c.responses <- &response{Resumable: true, SupportsModes: true, GivesUp: c.start.DeadLetterTopic != "", Confirmed: true}
 }
 
 // settle returns once the client has applied all earlier responses, by handing it a partition and taking that back.

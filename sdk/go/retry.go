@@ -22,6 +22,9 @@ const (
 // backoff spaces out retries. Its zero value starts at minBackoff.
 type backoff struct{ ceiling time.Duration }
 
+// backoffAfter returns the state that follows this many retries.
+func backoffAfter(retries int) backoff { return backoff{minBackoff << min(retries, 6)} }
+
 // next returns the delay before the retry that follows err.
 func (b *backoff) next(err error) time.Duration {
 	b.ceiling = min(2*max(b.ceiling, minBackoff), maxBackoff)

@@ -63,7 +63,7 @@ func (d *dispatcher) connect(ctx context.Context) error {
 		if s.accepted {
 			failure = err
 		}
-		if s.confirmed && ctx.Err() == nil {
+		if s.confirmed && ctx.Err() == nil && !d.streams.awaits(err) {
 			hurryUntil = time.Now().Add(hurryTime)
 			d.streams.skipPause(ctx, err)
 			continue
@@ -85,18 +85,22 @@ func (d *dispatcher) serve(ctx context.Context, s *session) error {
 	d.mu.Lock()
 	start := &pb.ConsumeStreamStart{
 		Consume: d.request(), Resumption: d.member.resumption(), DeadLetterTopic: d.config.DeadLetterTopic,
-		GiveUpAfterMs: milliseconds(d.config.GiveUpAfter), MaxAttempts: uint32(d.config.MaxAttempts),
+		GiveUpAfterMs: milliseconds(d.config.GiveUpAfter), MaxAttempts: uint32(d.config.MaxAttempts), Transform: d.transform != nil,
 	}
 	d.mu.Unlock()
 	stream, response, err := d.client.openConsumeStream(ctx, start)
 	if err != nil {
 		return d.streamError(err)
 	}
-	if !response.Resumable {
-		return &Error{Code: "UNSUPPORTED", Message: "the broker cannot resume consumers: " + upgradeAdvice}
-	}
-	if start.DeadLetterTopic != "" && !response.GivesUp {
-		return &Error{Code: "UNSUPPORTED", Message: "the broker cannot give records up by time: " + upgradeAdvice}
+	switch {
+	case start.Transform && !response.SupportsModes:
+		return unsupported("transform records")
+	case !response.Resumable:
+		return unsupported("resume consumers")
+	case start.DeadLetterTopic != "" && !response.GivesUp:
+		return unsupported("give records up by time")
+	case d.config.OnAssigned != nil && !response.SupportsModes:
+		return unsupported("start a partition at a chosen offset")
 	}
 	s.accepted = true
 	d.mu.Lock()
@@ -134,14 +138,22 @@ func (d *dispatcher) receive(response *pb.ConsumeStreamResponse) {
 			d.recreated(assigned.Topic)
 		}
 	}
-	if len(response.Committed) > 0 {
+	// A transformation whose output topic is missing has no success until an output is written.
+	if response.CommittedOutputs > 0 || d.transform == nil && len(response.Committed) > 0 {
 		d.streams.backoff = backoff{}
 	}
+	d.client.counters.published.Add(response.CommittedOutputs)
+	d.client.counters.deadLetters.Add(response.CommittedDeadLetters)
 	d.mu.Lock()
 	lost := d.apply(response)
 	d.mu.Unlock()
-	for _, p := range lost {
-		d.log.Warn("a partition was lost, so its records may repeat", "group", d.config.Group, "topic", p.topic, "partition", p.index)
+	for _, a := range lost {
+		place := []any{"group", d.config.Group, "topic", a.partition.topic, "partition", a.partition.index}
+		if i := slices.IndexFunc(response.LossReasons, func(r *pb.LossReason) bool { return r.Assignment == a.id }); i >= 0 {
+			d.log.Warn("a partition restarts at its last commit", append(place, "reason", response.LossReasons[i].Reason)...)
+		} else {
+			d.log.Warn("a partition was lost, so its records may repeat", place...)
+		}
 	}
 }
 
@@ -149,13 +161,19 @@ func (d *dispatcher) receive(response *pb.ConsumeStreamResponse) {
 func (d *dispatcher) send(ctx context.Context, s *session, stream pb.Messages_ConsumeStreamClient) error {
 	for {
 		d.mu.Lock()
+		congested := d.member.unsent.Load() >= maxUnsentWeight
 		updates, commitNow := d.member.takeOutbox()
+		if congested {
+			d.wakeTurns()
+		}
 		s.leaving = d.running.Err() != nil && len(d.busy) == 0 && !d.exited
 		d.mu.Unlock()
 		if d.detached.Err() != nil {
 			return nil // Nothing is committed after the time limit of closing.
 		}
-		for chunk := range slices.Chunk(updates, maxUpdates) {
+		for len(updates) > 0 {
+			chunk := updates[:requestLength(updates)]
+			updates = updates[len(chunk):]
 			if err := sendOn(stream, &pb.ConsumeStreamRequest{Updates: chunk, CommitNow: commitNow}); err != nil {
 				return d.client.convert(err)
 			}

@@ -156,6 +156,10 @@ func (inHandler) Error() string { return "not run" }
 
 // startConsuming starts a confirmed member. It uses the batch handler if there is a BatchSize.
 func startConsuming(t *testing.T, config ConsumeConfig) *consuming {
+	return startMember(t, config, false)
+}
+
+func startMember(t *testing.T, config ConsumeConfig, transforms bool) *consuming {
 	t.Parallel()
 	c := &consuming{deadLetters: make(calls[pb.PublishDeadLetterRequest], 100), calls: make(chan handlerCall, 100), ended: make(chan error, 1)}
 	s := script{pb.Messages_PublishDeadLetter_FullMethodName: c.deadLetters.serve}
@@ -181,14 +185,22 @@ func startConsuming(t *testing.T, config ConsumeConfig) *consuming {
 	ctx, stop := context.WithCancel(t.Context())
 	c.stop, config.Topics, config.Group = stop, []string{"t"}, "g"
 	go func() {
-		if config.BatchSize > 0 {
+		if transforms {
+			c.ended <- c.Transform(ctx, "", config, func(ctx context.Context, r ConsumedRecord) ([]Output, error) {
+				err := handle(ctx, []ConsumedRecord{r})
+				if outputs, ok := err.(returned); ok {
+					return outputs, nil
+				}
+				return nil, err
+			})
+		} else if config.BatchSize > 0 {
 			c.ended <- c.ConsumeBatches(ctx, config, handle)
 		} else {
 			c.ended <- c.Consume(ctx, config, func(ctx context.Context, r ConsumedRecord) error { return handle(ctx, []ConsumedRecord{r}) })
 		}
 	}()
 	c.brokerStream = next(t, c.streams)
-	c.responses <- &pb.ConsumeStreamResponse{Resumable: true, GivesUp: config.DeadLetterTopic != "", ResumeToken: []byte("token"), Confirmed: true}
+	c.responses <- &pb.ConsumeStreamResponse{Resumable: true, SupportsModes: true, GivesUp: config.DeadLetterTopic != "", ResumeToken: []byte("token"), Confirmed: true}
 	return c
 }
 

@@ -26,12 +26,13 @@ type reading struct {
 
 // turn passes one delivery or one list to the handler. It returns the step that ended it, and the error that belongs to that step.
 func (d *dispatcher) turn(a *assignment) (step, error) {
+	if a.awaitsStart {
+		return d.chooseStart(a)
+	}
 	var overdue atomic.Bool
 	defer time.AfterFunc(turnLimit, func() {
 		overdue.Store(true)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		a.reportProgress()
+		d.report(a)
 	}).Stop()
 	b, clock := &a.backlog, reading{}
 	for deliveries := len(b.queue); ; {
@@ -42,15 +43,20 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 		if len(list) == 0 || !d.awaitConfirmation(a, &clock) || d.config.AtMostOnce && !d.commitFirst(a) {
 			return stepAdvance, nil
 		}
-		next, err := d.call(a.ctx, list, &a.history)
+		next, err := d.call(a, list)
 		if next == stepStop {
 			d.stop() // The other runners need not wait for the report.
 		}
 		if err != nil {
 			d.reportFailedCall(a, list, next, err)
 		}
-		if next != stepAdvance {
+		if next == stepDeadLetter && a.outputs != nil {
+			d.stageDeadLetter(a, list[0])
+		} else if next != stepAdvance {
 			return next, err
+		}
+		if a.outputs != nil && a.outputs.isFull() {
+			d.report(a)
 		}
 		b.drop(len(list))
 		a.markProcessed(b.position())
@@ -60,14 +66,45 @@ func (d *dispatcher) turn(a *assignment) (step, error) {
 	}
 }
 
-// awaitConfirmation waits while another member may have the partition. It returns false if no call may start.
+func (d *dispatcher) report(a *assignment) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	a.reportProgress()
+}
+
+// chooseStart is the turn that calls OnAssigned.
+func (d *dispatcher) chooseStart(a *assignment) (step, error) {
+	if !d.awaitConfirmation(a, &reading{}) {
+		return stepAdvance, nil
+	}
+	start := a.processed.Load()
+	offset, err := d.config.OnAssigned(a.ctx, a.partition.topic, a.partition.index, start)
+	switch {
+	case a.ctx.Err() != nil:
+		return stepAbandon, nil
+	case err != nil:
+		return stepStop, err
+	case offset < 0:
+		return stepStop, invalid("invalid offset %d from OnAssigned: it must not be negative", offset)
+	}
+	a.awaitsStart = false
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if offset != start && !a.ended {
+		a.seek(offset)
+	}
+	return stepAdvance, nil
+}
+
+// awaitConfirmation waits while another member may have the partition, or too many outputs are unsent.
+// It returns false if no call may start.
 func (d *dispatcher) awaitConfirmation(a *assignment, last *reading) bool {
 	for !a.interrupted.Load() && d.running.Err() == nil {
 		if last.callsLeft > 0 {
 			last.callsLeft--
 			return true
 		}
-		if age := d.member.age(); d.member.isConfirmed(age) {
+		if age := d.member.age(); d.member.isConfirmed(age) && d.member.unsent.Load() < maxUnsentWeight {
 			if age-last.age < fastInterval {
 				last.callsLeft = fastCalls
 			}

@@ -1,6 +1,6 @@
 // Turns each order "PAYER PAYEE CENTS" into a debit and a credit, exactly once.
 //
-//	go run ./transfer SERVER ID
+//	go run ./transfer SERVER
 package main
 
 import (
@@ -28,14 +28,14 @@ func split(_ context.Context, order tidemill.ConsumedRecord) ([]tidemill.Output,
 	}, nil
 }
 
-func transfer(ctx context.Context, client *tidemill.Client, name string) error {
+func transfer(ctx context.Context, client *tidemill.Client) error {
 	config := tidemill.ConsumeConfig{Topics: []string{"bank-orders"}, Group: "transfers"}
-	return client.Transform(ctx, name, config, split)
+	return client.Transform(ctx, "", config, split)
 }
 
 func main() {
-	if len(os.Args) != 3 {
-		log.Fatal("usage: transfer SERVER ID")
+	if len(os.Args) != 2 {
+		log.Fatal("usage: transfer SERVER")
 	}
 	client, err := tidemill.Connect(tidemill.Config{Server: os.Args[1]})
 	if err != nil {
@@ -43,7 +43,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := errors.Join(transfer(ctx, client, os.Args[2]), client.Close()); err != nil {
+	if err := errors.Join(transfer(ctx, client), client.Close()); err != nil {
 		log.Fatal(err)
 	}
 }

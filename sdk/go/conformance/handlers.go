@@ -52,10 +52,25 @@ func consumeConfig(args *arguments) tidemill.ConsumeConfig {
 			config.BatchWait = -1
 		}
 	}
-	if args.Skip {
-		config.OnFailure = func(tidemill.ConsumedRecord, error, int) tidemill.Action { return tidemill.Skip }
-	} else if args.Retry {
-		config.OnFailure = func(tidemill.ConsumedRecord, error, int) tidemill.Action { return tidemill.Retry }
+	if args.Skip || args.Retry {
+		config.OnFailure = func(r tidemill.ConsumedRecord, err error, attempt int) tidemill.Action {
+			if args.Role == "transform" {
+				emit("callback", fields{"offset": r.Offset, "attempt": attempt, "message": err.Error()})
+			}
+			if args.Skip {
+				return tidemill.Skip
+			}
+			return tidemill.Retry
+		}
+	}
+	if args.Starts != nil {
+		config.OnAssigned = func(_ context.Context, topic string, partition uint32, offset int64) (int64, error) {
+			emit("assigned", fields{"topic": topic, "partition": partition, "offset": offset})
+			if int(partition) < len(args.Starts) && args.Starts[partition] != nil {
+				return *args.Starts[partition], nil
+			}
+			return offset, nil
+		}
 	}
 	return config
 }
@@ -89,23 +104,19 @@ func consume(ctx context.Context, client *tidemill.Client, args *arguments) erro
 			emit("cancelled", placeFields(records[0]))
 			return context.Cause(ctx)
 		}
-		if containsValue(records, args.CrashValue) {
-			os.Exit(crashExitCode)
-		}
-		if first := records[0]; args.FailFile != "" && exists(args.FailFile) {
-			emit("failed", valueFields(first.Key, first.Value, first.Headers), placeFields(first))
-			return errors.New("the handler fails while the file exists")
-		}
-		for _, r := range records {
-			if err := failIfAsked(args, valueFields(r.Key, r.Value, r.Headers), placeFields(r)); err != nil {
-				return err
-			}
+		if err := misbehave(args, records); err != nil {
+			return err
 		}
 		if args.BatchSize != 0 {
 			emit("batch", placeFields(records[0]), fields{"count": len(records)})
 		}
 		for _, r := range records {
 			emit("handled", valueFields(r.Key, r.Value, r.Headers), placeFields(r))
+			if args.ForwardTo != "" {
+				if _, err := client.Publish(ctx, args.ForwardTo, tidemill.Record{Key: r.Key, Value: r.Value}); err != nil {
+					return err
+				}
+			}
 		}
 		return nil
 	}
@@ -115,6 +126,23 @@ func consume(ctx context.Context, client *tidemill.Client, args *arguments) erro
 	return client.Consume(ctx, consumeConfig(args), func(ctx context.Context, r tidemill.ConsumedRecord) error {
 		return handle(ctx, []tidemill.ConsumedRecord{r})
 	})
+}
+
+// misbehave crashes or fails if the arguments ask for that.
+func misbehave(args *arguments, records []tidemill.ConsumedRecord) error {
+	if containsValue(records, args.CrashValue) {
+		os.Exit(crashExitCode)
+	}
+	if first := records[0]; args.FailFile != "" && exists(args.FailFile) {
+		emit("failed", valueFields(first.Key, first.Value, first.Headers), placeFields(first))
+		return errors.New("the handler fails while the file exists")
+	}
+	for _, r := range records {
+		if err := failIfAsked(args, valueFields(r.Key, r.Value, r.Headers), placeFields(r)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func containsValue(records []tidemill.ConsumedRecord, value *string) bool {
@@ -166,9 +194,15 @@ func read(ctx context.Context, client *tidemill.Client, args *arguments) error {
 	} else if args.SinceMs != nil {
 		config.Start = tidemill.Since(time.UnixMilli(*args.SinceMs))
 	}
+	if args.UntilMs != nil {
+		config.UntilTime = time.UnixMilli(*args.UntilMs)
+	}
+	if args.ReportCaughtUp {
+		config.OnCaughtUp = func() { emit("caught_up") }
+	}
 	count := 0
 	for r, err := range client.Read(ctx, args.Topic, config) {
-		if err != nil && ctx.Err() != nil {
+		if err != nil && ctx.Err() != nil && !args.UntilEnd && args.UntilMs == nil {
 			break
 		} else if err != nil {
 			return err
@@ -214,8 +248,17 @@ func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
 }
 
 func transform(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.ConsumeConfig{Topics: []string{args.From}, Group: args.Group, Instance: args.Instance, WaitForCreation: args.WaitForCreation}
+	config := consumeConfig(args)
+	config.Topics = []string{args.From}
 	return client.Transform(ctx, args.TransactionalID, config, func(_ context.Context, r tidemill.ConsumedRecord) ([]tidemill.Output, error) {
+		time.Sleep(milliseconds(args.HandlerMs))
+		records := []tidemill.ConsumedRecord{r}
+		if err := misbehave(args, records); err != nil {
+			return nil, err
+		}
+		if containsValue(records, args.GrowValue) {
+			r.Value = padded(slices.Clone(r.Value), args.GrowSize)
+		}
 		return []tidemill.Output{{Topic: args.To, Key: r.Key, Value: r.Value}}, nil
 	})
 }

@@ -60,6 +60,14 @@ type arguments struct {
 	SlowMs       int64   `json:"slow_ms"`
 	FailFile     string  `json:"fail_file"`
 	CrashValue   *string `json:"crash_value"`
+
+	Starts             []*int64
+	Atomic, Unobserved bool
+	ForwardTo          string  `json:"forward_to"`
+	GrowValue          *string `json:"grow_value"`
+	GrowSize           int     `json:"grow_size"`
+	UntilMs            *int64  `json:"until_ms"`
+	ReportCaughtUp     bool    `json:"report_caught_up"`
 }
 
 type fields map[string]any
@@ -80,7 +88,7 @@ func main() {
 	client, err := tidemill.Connect(tidemill.Config{DeliveryTimeout: milliseconds(args.DeliveryTimeoutMs)})
 	if err == nil {
 		err = roles[args.Role](ctx, client, &args)
-		if closeErr := closeClient(client, &args); args.CloseTimeoutMs != nil {
+		if closeErr := closeClient(client, &args); args.CloseTimeoutMs != nil || args.Unobserved {
 			emit("closed", fields{"ok": closeErr == nil})
 		} else {
 			err = errors.Join(err, closeErr)
@@ -108,7 +116,7 @@ func closeClient(client *tidemill.Client, args *arguments) error {
 	}
 	err := client.Shutdown(ctx)
 	reachedLimit := errors.Is(err, tidemill.ErrClosed) && errors.Is(err, context.DeadlineExceeded)
-	if !reachedLimit && (errors.Is(err, tidemill.ErrNotWritten) || errors.Is(err, tidemill.ErrOutcomeUnknown)) {
+	if !reachedLimit && !args.Unobserved && (errors.Is(err, tidemill.ErrNotWritten) || errors.Is(err, tidemill.ErrOutcomeUnknown)) {
 		return nil
 	}
 	return err
@@ -126,6 +134,10 @@ func create(ctx context.Context, client *tidemill.Client, args *arguments) (err 
 		emit("created")
 	}
 	return err
+}
+
+func padded(value []byte, size int) []byte {
+	return append(value, bytes.Repeat([]byte(" "), max(size-len(value), 0))...)
 }
 
 func milliseconds(count int64) time.Duration { return time.Duration(count) * time.Millisecond }

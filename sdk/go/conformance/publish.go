@@ -54,12 +54,15 @@ func publish(ctx context.Context, client *tidemill.Client, args *arguments) erro
 	}
 	accepted := context.WithoutCancel(ctx)
 	value := []byte{}
-	return eachLine(ctx, func(line string) error {
+	var atomic []tidemill.Record
+	var atomicIDs []json.RawMessage
+	err := eachLine(ctx, func(line string) error {
 		var input struct {
-			ID    json.RawMessage
-			Key   *string
-			Value string
-			Size  int
+			ID             json.RawMessage
+			Key            *string
+			Value          string
+			Size           int
+			IdempotencyKey string `json:"idempotency_key"`
 		}
 		if err := json.Unmarshal([]byte(line), &input); err != nil {
 			return err
@@ -68,27 +71,49 @@ func publish(ctx context.Context, client *tidemill.Client, args *arguments) erro
 		if input.Key != nil {
 			key = []byte(*input.Key)
 		}
-		value = append(append(value[:0], input.Value...), bytes.Repeat([]byte(" "), max(input.Size-len(input.Value), 0))...)
+		value = padded(append(value[:0], input.Value...), input.Size)
+		record := tidemill.Record{Key: key, Value: value, Partition: args.Partition, Traceparent: args.Traceparent, IdempotencyKey: input.IdempotencyKey}
 		var result *tidemill.Result
-		if args.Queue != "" {
+		switch {
+		case args.Atomic:
+			record.Value = bytes.Clone(value)
+			atomic, atomicIDs = append(atomic, record), append(atomicIDs, input.ID)
+			return nil
+		case args.Queue != "":
 			result = client.SendAsync(accepted, args.Queue, tidemill.Message{Key: key, Body: value, Traceparent: args.Traceparent})
-		} else {
-			record := tidemill.Record{Key: key, Value: value, Partition: args.Partition, Traceparent: args.Traceparent}
+		default:
 			result = client.PublishAsync(accepted, args.Topic, record)
 		}
 		clear(value)
-		results.Go(func() {
-			switch position, err := result.Wait(accepted); {
-			case err == nil:
-				emit("result", fields{"id": input.ID, "outcome": "written", "partition": position.Partition, "offset": position.Offset})
-			case errors.Is(err, tidemill.ErrNotWritten):
-				emit("result", fields{"id": input.ID, "outcome": "not_written"}, errorFields(err))
-			default:
-				emit("result", fields{"id": input.ID, "outcome": "unknown"}, errorFields(err))
-			}
-		})
+		if !args.Unobserved {
+			results.Go(func() {
+				position, err := result.Wait(accepted)
+				emitResult(input.ID, position, err)
+			})
+		}
 		return nil
 	})
+	if err == nil && len(atomic) > 0 {
+		positions, failure := client.PublishAtomic(accepted, args.Topic, atomic)
+		if failure != nil {
+			positions = make([]tidemill.Position, len(atomic))
+		}
+		for i, id := range atomicIDs {
+			emitResult(id, positions[i], failure)
+		}
+	}
+	return err
+}
+
+func emitResult(id json.RawMessage, position tidemill.Position, err error) {
+	switch {
+	case err == nil:
+		emit("result", fields{"id": id, "outcome": "written", "partition": position.Partition, "offset": position.Offset})
+	case errors.Is(err, tidemill.ErrNotWritten):
+		emit("result", fields{"id": id, "outcome": "not_written"}, errorFields(err))
+	default:
+		emit("result", fields{"id": id, "outcome": "unknown"}, errorFields(err))
+	}
 }
 
 func flood(ctx context.Context, client *tidemill.Client, queue string) {

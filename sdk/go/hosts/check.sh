@@ -15,7 +15,7 @@ for versions in oldest newest; do
     copy=$dir/$versions
     rm -rf "$copy"
     mkdir "$copy"
-    cp -r go.mod go.sum ./*.go tidemillv1 tidemilltest hosts "$copy/"
+    cp -r go.mod go.sum README.md ./*.go tidemillv1 tidemilltest hosts "$copy/"
     # Go never selects a version below the one in go.mod, so those are the oldest.
     [[ $versions == oldest ]] || go -C "$copy" get "${modules[@]/%/@upgrade}"
     echo "$versions: $(go -C "$copy" list -mod=mod -m "${modules[@]}" | paste -sd,)"

@@ -1,12 +1,15 @@
-// Package tidemillotel continues OpenTelemetry traces through topics and queues. It uses the global tracer provider.
+// Package tidemillotel continues OpenTelemetry traces through topics and queues. It uses the global tracer provider and
+// propagator. Without a propagator, it uses W3C's trace context and baggage.
 package tidemillotel
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -19,7 +22,20 @@ const scope = "tidemill.dev/sdk/go/tidemillotel"
 // Handler is a handler of records, lists or jobs.
 type Handler[T any] = func(context.Context, T) error
 
-// Traceparent returns the W3C trace context of the span in ctx, or "" if it has none. Set it as [tidemill.Config.Traceparent].
+// Transformation is a function for [tidemill.Client.Transform].
+type Transformation = func(context.Context, tidemill.ConsumedRecord) ([]tidemill.Output, error)
+
+// Send starts a producer span for a write, whose context the record carries. Set it as [tidemill.Config.Tracer].
+func Send(ctx context.Context, destination string) (tidemill.Headers, func(error)) {
+	ctx, span := start(ctx, "send", destination, trace.WithSpanKind(trace.SpanKindProducer))
+	return inject(ctx, nil), func(err error) {
+		recordFailure(span, err)
+		span.End()
+	}
+}
+
+// Traceparent returns the W3C trace context of the span in ctx, or "" if it has none. As [tidemill.Config.Traceparent], it
+// passes on only that, and starts no span.
 func Traceparent(ctx context.Context) string {
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
@@ -30,7 +46,24 @@ func Traceparent(ctx context.Context) string {
 func Records(handler Handler[tidemill.ConsumedRecord]) Handler[tidemill.ConsumedRecord] {
 	return func(ctx context.Context, record tidemill.ConsumedRecord) error {
 		own := trace.WithAttributes(partition(record), attribute.Int64("messaging.tidemill.offset", record.Offset))
-		return inSpan(ctx, record.Topic, origin(record.Headers), handler, record, own)
+		return inSpan(ctx, record.Topic, record.Headers, handler, record, own)
+	}
+}
+
+// Transform wraps a function of [tidemill.Client.Transform] as [Records] does. The outputs without a traceparent carry its span.
+func Transform(transform Transformation) Transformation {
+	return func(ctx context.Context, record tidemill.ConsumedRecord) (outputs []tidemill.Output, err error) {
+		err = Records(func(ctx context.Context, record tidemill.ConsumedRecord) error {
+			returned, err := transform(ctx, record)
+			outputs = slices.Clone(returned)
+			for i, output := range outputs {
+				if output.Traceparent == "" && output.Headers.Traceparent() == "" {
+					outputs[i].Headers = inject(ctx, output.Headers)
+				}
+			}
+			return err
+		})(ctx, record)
+		return outputs, err
 	}
 }
 
@@ -42,17 +75,16 @@ func Batches(handler Handler[[]tidemill.ConsumedRecord]) Handler[[]tidemill.Cons
 			return handler(ctx, records)
 		}
 		var links []trace.Link
-		linked := map[string]bool{"": true}
+		linked := map[trace.SpanID]bool{}
 		for _, record := range records {
-			if traceparent := record.Headers.Traceparent(); !linked[traceparent] {
-				linked[traceparent] = true
-				if span := origin(record.Headers); span.IsValid() {
-					links = append(links, trace.Link{SpanContext: span})
-				}
+			span := trace.SpanContextFromContext(extract(context.Background(), record.Headers))
+			if span.IsValid() && !linked[span.SpanID()] {
+				linked[span.SpanID()] = true
+				links = append(links, trace.Link{SpanContext: span})
 			}
 		}
 		own := trace.WithAttributes(partition(records[0]), attribute.Int("messaging.batch.message_count", len(records)))
-		return inSpan(ctx, records[0].Topic, trace.SpanContext{}, handler, records, own, trace.WithLinks(links...))
+		return inSpan(ctx, records[0].Topic, nil, handler, records, own, trace.WithLinks(links...))
 	}
 }
 
@@ -60,7 +92,7 @@ func Batches(handler Handler[[]tidemill.ConsumedRecord]) Handler[[]tidemill.Cons
 // The queue's name only labels the spans.
 func Jobs(queue string, handler Handler[tidemill.Delivery]) Handler[tidemill.Delivery] {
 	return func(ctx context.Context, job tidemill.Delivery) error {
-		return inSpan(ctx, queue, origin(job.Headers), handler, job, trace.WithAttributes(attribute.String("messaging.message.id", job.ID)))
+		return inSpan(ctx, queue, job.Headers, handler, job, trace.WithAttributes(attribute.String("messaging.message.id", job.ID)))
 	}
 }
 
@@ -68,26 +100,28 @@ func partition(record tidemill.ConsumedRecord) attribute.KeyValue {
 	return attribute.String("messaging.destination.partition.id", strconv.FormatUint(uint64(record.Partition), 10))
 }
 
-// origin returns the publisher's span, which is invalid if the headers name none.
-func origin(headers tidemill.Headers) trace.SpanContext {
-	carrier := propagation.MapCarrier{"traceparent": headers.Traceparent(), "tracestate": string(headers.Get("tracestate"))}
-	return trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), carrier))
-}
-
-func inSpan[T any](ctx context.Context, source string, parent trace.SpanContext, handler Handler[T], input T, options ...trace.SpanStartOption) error {
-	options = append(options, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
-		attribute.String("messaging.system", "tidemill"),
-		attribute.String("messaging.operation.name", "process"),
-		attribute.String("messaging.operation.type", "process"),
-		attribute.String("messaging.destination.name", source),
-	))
-	// Even an invalid parent replaces the span of whoever started the consumer, which has nothing to do with this input.
-	ctx, span := otel.Tracer(scope).Start(trace.ContextWithSpanContext(ctx, parent), "process "+source, options...)
+func inSpan[T any](ctx context.Context, source string, headers tidemill.Headers, handler Handler[T], input T, options ...trace.SpanStartOption) error {
+	// The span and baggage of whoever started the consumer have nothing to do with this input.
+	ctx = baggage.ContextWithoutBaggage(trace.ContextWithSpanContext(ctx, trace.SpanContext{}))
+	ctx, span := start(extract(ctx, headers), "process", source, append(options, trace.WithSpanKind(trace.SpanKindConsumer))...)
 	defer span.End() // It also records a panic.
 	err := handler(ctx, input)
+	recordFailure(span, err)
+	return err
+}
+
+func start(ctx context.Context, operation, destination string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	return otel.Tracer(scope).Start(ctx, operation+" "+destination, append(options, trace.WithAttributes(
+		attribute.String("messaging.system", "tidemill"),
+		attribute.String("messaging.operation.name", operation),
+		attribute.String("messaging.operation.type", operation),
+		attribute.String("messaging.destination.name", destination),
+	))...)
+}
+
+func recordFailure(span trace.Span, err error) {
 	if err != nil {
 		span.RecordError(err)
 		span.SetStatus(codes.Error, err.Error())
 	}
-	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -42,13 +43,15 @@ func once[T any](t *testing.T, handler tidemillotel.Handler[T]) (context.Context
 
 func TestOneTraceRunsFromAPublisherThroughAConsumerToAWorker(t *testing.T) {
 	exporter, config := export(), tidemilltest.Start(t).Config
-	config.Traceparent = tidemillotel.Traceparent
+	config.Tracer = tidemillotel.Send
 	client, err := tidemill.Connect(config)
 	check(t, err)
 	check(t, client.CreateTopic(t.Context(), "orders", tidemill.TopicConfig{}))
 	check(t, client.CreateQueue(t.Context(), "invoices", tidemill.QueueConfig{}))
 
-	ctx, request := otel.Tracer("shop").Start(t.Context(), "request")
+	tenant, err := baggage.Parse("tenant=a")
+	check(t, err)
+	ctx, request := otel.Tracer("shop").Start(baggage.ContextWithBaggage(t.Context(), tenant), "request")
 	_, err = client.Publish(ctx, "orders", tidemill.Record{Value: []byte("book")})
 	check(t, err)
 	request.End()
@@ -57,24 +60,47 @@ func TestOneTraceRunsFromAPublisherThroughAConsumerToAWorker(t *testing.T) {
 		return err
 	})
 	check(t, client.Consume(ctx, tidemill.ConsumeConfig{Topics: []string{"orders"}, Group: "billing"}, tidemillotel.Records(bill)))
-	ctx, invoice := once(t, func(context.Context, tidemill.Delivery) error { return nil })
+	ctx, invoice := once(t, func(ctx context.Context, _ tidemill.Delivery) error {
+		if got := baggage.FromContext(ctx).String(); got != "tenant=a" {
+			t.Errorf("the baggage is %q", got)
+		}
+		return nil
+	})
 	check(t, client.Work(ctx, tidemill.WorkConfig{Queue: "invoices"}, tidemillotel.Jobs("invoices", invoice)))
 	ctx, load := once(t, func(context.Context, []tidemill.ConsumedRecord) error { return nil })
 	check(t, client.ConsumeBatches(ctx, tidemill.ConsumeConfig{Topics: []string{"orders"}, Group: "loader"}, tidemillotel.Batches(load)))
 	check(t, client.Close())
 
-	spans := exporter.GetSpans()
-	if len(spans) != 4 {
-		t.Fatalf("the spans are %+v", spans)
-	}
-	for i, name := range []string{"process orders", "process invoices"} {
-		parent, span := spans[i].SpanContext, spans[i+1]
-		if span.Name != name || span.SpanKind != trace.SpanKindConsumer || span.Parent.SpanID() != parent.SpanID() || span.SpanContext.TraceID() != parent.TraceID() {
-			t.Errorf("%s does not continue the trace: %+v", name, span)
+	spans := map[trace.SpanID]tracetest.SpanStub{} // By their parents.
+	for _, span := range exporter.GetSpans() {
+		if span.Name != "request" {
+			spans[span.Parent.SpanID()] = span
 		}
 	}
-	if list := spans[3]; list.Parent.IsValid() || len(list.Links) != 1 || list.Links[0].SpanContext.SpanID() != request.SpanContext().SpanID() {
-		t.Errorf("the list's span is %+v", list)
+	parent := request.SpanContext().SpanID()
+	if links := spans[trace.SpanID{}].Links; len(links) != 1 || links[0].SpanContext.SpanID() != spans[parent].SpanContext.SpanID() {
+		t.Errorf("the list's links are %+v", links)
+	}
+	for _, want := range []string{"producer: send orders", "consumer: process orders", "producer: send invoices", "consumer: process invoices"} {
+		span := spans[parent]
+		if got := span.SpanKind.String() + ": " + span.Name; got != want {
+			t.Fatalf("the trace continues with %q instead of %q", got, want)
+		}
+		parent = span.SpanContext.SpanID()
+	}
+}
+
+func TestOutputsCarryTheSpanOfTheirTransformation(t *testing.T) {
+	exporter := export()
+	outputs, err := tidemillotel.Transform(func(context.Context, tidemill.ConsumedRecord) ([]tidemill.Output, error) {
+		return []tidemill.Output{{Topic: "out"}}, nil
+	})(t.Context(), tidemill.ConsumedRecord{Headers: tidemill.Headers{
+		{Key: "traceparent", Value: []byte("00-0123456789abcdef0123456789abcdef-0123456789abcdef-01")}, {Key: "tracestate", Value: []byte("a=b")},
+	}})
+	check(t, err)
+	want := "00-0123456789abcdef0123456789abcdef-" + exporter.GetSpans()[0].SpanContext.SpanID().String() + "-01"
+	if headers := outputs[0].Headers; headers.Traceparent() != want || string(headers.Get("tracestate")) != "a=b" {
+		t.Errorf("the headers are %q", headers)
 	}
 }
 
