@@ -11,10 +11,10 @@ function split(order: ConsumedRecord): OutputRecord[] {
   ];
 }
 
-function transfer(client: Client, name: string): Promise<void> {
-  return client.transform("bank-orders", { group: "transfers", transactionalId: name }, split);
+function transfer(client: Client): Promise<void> {
+  return client.transform("bank-orders", { group: "transfers" }, split);
 }
 
 const args = process.argv.slice(2);
-if (args.length !== 2) fail("usage: transfer.js SERVER ID");
-run(args[0], (client) => transfer(client, args[1]));
+if (args.length !== 1) fail("usage: transfer.js SERVER");
+run(args[0], transfer);

@@ -8,4 +8,4 @@ dir=${1:?usage: check.sh DIR}
 "$sdk/package.sh" "$dir"
 npm run --silent --prefix "$sdk" lint
 cp "$sdk/build/test/client.test.js" "$dir/client.test.mjs"
-node --test "$sdk"/build/test/{logic,options,formats,connection,draining,lifecycle,publishing,consuming,resuming,giving-up,throwing,reading,working,opentelemetry}.test.js "$dir/client.test.mjs"
+node --test "$sdk"/build/test/{logic,options,formats,connection,draining,lifecycle,publishing,consuming,resuming,giving-up,throwing,transforming,writes,reading,working,opentelemetry}.test.js "$dir/client.test.mjs"

@@ -2,7 +2,8 @@
 import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, Reject, TidemillError, type Client, type ConsumedRecord, type Gap, type Traced } from "tidemill";
+import { connect, Reject, TidemillError } from "tidemill";
+import type { Client, ConsumedRecord, Gap, Published, Traced } from "tidemill";
 import { MessagesClient } from "tidemill/v1/messages";
 
 /** Each role uses some of these. */
@@ -33,7 +34,7 @@ interface Arguments {
   lease_ms?: number;
   from: string;
   to: string;
-  transactional_id: string;
+  transactional_id?: string;
   records: number;
   size: number;
   batch_size?: number;
@@ -63,6 +64,14 @@ interface Arguments {
   limit?: number;
   phase?: "publish" | "consume";
   warmup?: number;
+  starts?: (number | null)[];
+  forward_to?: string;
+  grow_value?: string;
+  grow_size?: number;
+  atomic?: boolean;
+  unobserved?: boolean;
+  until_ms?: number;
+  report_caught_up?: boolean;
 }
 
 const args = JSON.parse(process.argv[2] ?? "{}") as Arguments;
@@ -123,10 +132,12 @@ async function publish(client: Client): Promise<void> {
   const limited = args.close_timeout_ms !== undefined;
   // The time limit must also end a wait for room.
   if (limited) signal.addEventListener("abort", () => void close());
+  // Node.js would otherwise end the process at a failure that comes before the closing.
+  if (args.unobserved) process.on("unhandledRejection", (error) => console.error(error));
   if (args.flood_queue) void flood(client, args.flood_queue, closing.signal);
   await publishLines(client);
   closing.abort();
-  if (limited) await emit("closed", { ok: await close() });
+  if (limited || args.unobserved) await emit("closed", { ok: await close() });
 }
 
 async function flood(client: Client, queue: string, stop: AbortSignal): Promise<void> {
@@ -146,15 +157,20 @@ async function flood(client: Client, queue: string, stop: AbortSignal): Promise<
 async function publishLines(client: Client): Promise<void> {
   const destination = args.queue ? { queue: args.queue } : { topic: args.topic };
   let buffer = Buffer.alloc(0);
+  const atomic: { id: number; key: string | null; value: string }[] = [];
   for await (const line of lines()) {
-    const { id, key, value, size } = JSON.parse(line) as {
+    const { id, key, value, size, idempotency_key } = JSON.parse(line) as {
       id: number;
       key: string | null;
       value: string;
       size?: number;
+      idempotency_key?: string;
     };
-    const report = (error: unknown) =>
-      emit("result", { id, outcome: TidemillError.from(error).outcome, ...errorFields(error) });
+    if (args.atomic) {
+      atomic.push({ id, key, value: value.padEnd(size ?? 0) });
+      continue;
+    }
+    const report = (error: unknown) => emitFailure(id, error);
     try {
       await client.waitForRoom(destination);
     } catch (error) {
@@ -168,34 +184,80 @@ async function publishLines(client: Client): Promise<void> {
     const options = { key, traceparent: args.traceparent };
     const result = args.queue
       ? client.send(args.queue, bytes, options)
-      : client.publish(args.topic, bytes, { ...options, partition: args.partition });
+      : client.publish(args.topic, bytes, { ...options, partition: args.partition, idempotencyKey: idempotency_key });
     bytes.fill(0);
-    void result.then(({ partition, offset }) => emit("result", { id, outcome: "written", partition, offset }), report);
+    if (!args.unobserved) void result.then((written) => emitWritten(id, written), report);
+  }
+  if (atomic.length === 0) return;
+  const records = atomic.map(({ key, value }) => ({ key, value, traceparent: args.traceparent }));
+  await client.publishAtomic(args.topic, records, { partition: args.partition }).then(
+    (results) => Promise.all(results.map((written, index) => emitWritten(atomic[index]?.id, written))),
+    (error: unknown) => Promise.all(atomic.map(({ id }) => emitFailure(id, error))),
+  );
+}
+
+function emitWritten(id: number | undefined, { partition, offset }: Published): Promise<void> {
+  return emit("result", { id, outcome: "written", partition, offset });
+}
+
+function emitFailure(id: number, error: unknown): Promise<void> {
+  return emit("result", { id, outcome: TidemillError.from(error).outcome, ...errorFields(error) });
+}
+
+/** Returns the options that a consumer and a transformation share. */
+function memberOptions() {
+  const onError = async (error: unknown, { offset }: ConsumedRecord, attempt: number) => {
+    if (args.role === "transform") await emit("callback", { offset, attempt, message: String(error) });
+    return args.skip ? ("skip" as const) : ("retry" as const);
+  };
+  return {
+    group: args.group,
+    concurrency: args.concurrency,
+    deadLetterTopic: args.dead_letter_topic,
+    giveUpAfterMs: args.give_up_after_ms,
+    maxAttempts: args.max_attempts,
+    name: args.name,
+    instance: args.instance,
+    waitForCreation,
+    signal,
+    onError: args.skip || args.retry ? onError : undefined,
+    onGap,
+  };
+}
+
+async function onAssigned(topic: string, partition: number, offset: bigint): Promise<bigint | undefined> {
+  await emit("assigned", { topic, partition, offset });
+  const start = args.starts?.[partition];
+  return typeof start === "number" ? BigInt(start) : undefined;
+}
+
+/** Crashes or fails if the arguments ask for that. */
+async function misbehave(all: ReturnType<typeof recordFields>[]): Promise<void> {
+  if (all.some(({ value }) => value === args.crash_value)) process.exit(42);
+  if (args.fail_file !== undefined && existsSync(args.fail_file)) {
+    await emit("failed", all[0]);
+    throw new Error(args.fail_text ?? `${args.fail_file} exists`);
+  }
+  const bad = all.find(({ value }) => value === args.fail_value);
+  if (bad && shouldFail(bad.value)) {
+    await emit("failed", bad);
+    throw failure(bad.value);
   }
 }
 
 async function consume(client: Client): Promise<void> {
   const topics = args.pattern ? { pattern: args.pattern } : args.topics;
   const options = {
-    group: args.group,
-    concurrency: args.concurrency,
+    ...memberOptions(),
     batchSize: args.batch_size,
     batchWaitMs: args.batch_wait_ms,
-    deadLetterTopic: args.dead_letter_topic,
-    giveUpAfterMs: args.give_up_after_ms,
-    maxAttempts: args.max_attempts,
-    name: args.name,
-    instance: args.instance,
     atMostOnce: args.at_most_once,
     cancelOnLoss: args.cancel_on_loss,
-    waitForCreation,
-    signal,
-    onError: args.skip || args.retry ? () => (args.skip ? ("skip" as const) : ("retry" as const)) : undefined,
-    onGap,
+    onAssigned: args.starts && onAssigned,
   };
   let running = 0;
   let slowValue = args.slow_value;
-  const handle = async (records: ConsumedRecord[], lost?: AbortSignal): Promise<void> => {
+  const handle = async (records: ConsumedRecord[], lost?: AbortSignal): Promise<unknown> => {
     const all = records.map(recordFields);
     const start = {
       topic: all[0]?.topic,
@@ -216,18 +278,11 @@ async function consume(client: Client): Promise<void> {
         await emit("cancelled", start);
         throw error;
       }
-      if (all.some(({ value }) => value === args.crash_value)) process.exit(42);
-      if (args.fail_file !== undefined && existsSync(args.fail_file)) {
-        await emit("failed", all[0]);
-        throw new Error(args.fail_text ?? `${args.fail_file} exists`);
-      }
-      const bad = all.find(({ value }) => value === args.fail_value);
-      if (bad && shouldFail(bad.value)) {
-        await emit("failed", bad);
-        throw failure(bad.value);
-      }
+      await misbehave(all);
       const batch = args.batch_size === undefined ? undefined : emit("batch", { ...start, count: all.length });
       await Promise.all([batch, ...all.map((fields) => emit("handled", fields))]);
+      const { forward_to: to } = args;
+      return to && records.map(({ key, value }) => client.publish(to, value, { key }));
     } finally {
       running--;
     }
@@ -256,8 +311,10 @@ async function read(client: Client): Promise<void> {
   const start = args.since_ms === undefined ? (args.latest ? "latest" : undefined) : new Date(args.since_ms);
   const offset = args.offset === undefined ? undefined : BigInt(args.offset);
   const options = { start, partition: args.partition, offset, untilEnd: args.until_end, onGap, signal } as const;
+  const untilTime = args.until_ms === undefined ? undefined : new Date(args.until_ms);
+  const onCaughtUp = args.report_caught_up ? () => emit("caught_up") : undefined;
   let count = 0;
-  for await (const record of client.read(args.topic, options)) {
+  for await (const record of client.read(args.topic, { ...options, untilTime, onCaughtUp })) {
     const headers = record.headers.map(({ key, value }) => [key, value?.toString() ?? null]);
     await emit("record", { ...recordFields(record), headers });
     if (++count === args.limit) break;
@@ -284,9 +341,14 @@ function work(client: Client): Promise<void> {
 }
 
 function transform(client: Client): Promise<void> {
-  const { group, instance } = args;
-  const options = { group, instance, transactionalId: args.transactional_id, waitForCreation, signal };
-  return client.transform(args.from, options, ({ key, value }) => [{ topic: args.to, key, value }]);
+  const options = { ...memberOptions(), transactionalId: args.transactional_id };
+  return client.transform(args.from, options, async (record) => {
+    const fields = recordFields(record);
+    if (args.handler_ms) await sleep(args.handler_ms);
+    await misbehave([fields]);
+    const value = fields.value === args.grow_value ? String(record.value).padEnd(args.grow_size ?? 0) : record.value;
+    return [{ topic: args.to, key: record.key, value }];
+  });
 }
 
 async function create(client: Client): Promise<void> {
@@ -385,7 +447,7 @@ async function main(): Promise<void> {
   try {
     await role(client);
   } finally {
-    if (!args.exit_without_close && args.close_timeout_ms === undefined) await client.close();
+    if (!args.exit_without_close && !args.unobserved && args.close_timeout_ms === undefined) await client.close();
     process.stdin.destroy();
   }
   if (args.report_counters) await reportCounters(client);

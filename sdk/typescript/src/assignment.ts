@@ -1,12 +1,16 @@
 import { Backlog, type Pending } from "./backlog.js";
 import type { Confirmation } from "./confirmation.js";
-import { Progress, type ConsumeStream } from "./consume-stream.js";
+import { checkOffset } from "./consume-options.js";
+import type { ConsumeStream } from "./consume-stream.js";
 import type { ConsumerContext } from "./consumer-context.js";
 import { isAbortOf, TidemillError } from "./errors.js";
 import { Retry } from "./failures.js";
 import { PartitionAction, type PartitionAssignment, type PartitionDelivery } from "./gen/tidemill/v1/messages.js";
-import type { PartitionOffset, ResumedAssignment } from "./gen/tidemill/v1/messages.js";
-import { describePlace, type DeliveredRecord } from "./records.js";
+import type { GivenUpInput, PartitionOffset, RefusedOutput, ResumedAssignment } from "./gen/tidemill/v1/messages.js";
+import type { Staged } from "./outputs.js";
+import { awaitWrites } from "./pending-write.js";
+import { Progress } from "./progress.js";
+import { describePlace, traceContextOf, type DeliveredRecord } from "./records.js";
 import type { Scheduler, Task } from "./scheduler.js";
 import { Condition } from "./waiting.js";
 
@@ -55,6 +59,12 @@ export class Assignment implements Task {
   private isolatedUntil = 0n;
   /** The position of the last record that the broker has made a dead letter. */
   private givenUp = -1n;
+  /** For a transformation: that record's letter. */
+  private pendingLetter: GivenUpInput | undefined;
+  /** The failure that replaces the next call for its record. */
+  private refused: RefusedOutput | undefined;
+  /** Whether `onAssigned` is still to be called. */
+  private awaitsStart: boolean;
   /** Wakes the running turn. */
   private readonly changed = new Condition();
   private retry: Retry | undefined;
@@ -74,6 +84,8 @@ export class Assignment implements Task {
     this.backlog = new Backlog(assignment, context.notices);
     this.progress = new Progress(stream, assignment, this.backlog);
     this.committed = this.received = assignment.offset;
+    this.refused = assignment.refused;
+    this.awaitsStart = context.options.onAssigned !== undefined;
   }
 
   /** Whether the broker has confirmed all progress. */
@@ -84,7 +96,7 @@ export class Assignment implements Task {
   deliver(delivery: PartitionDelivery): void {
     if (delivery.nextOffset > this.received) this.received = delivery.nextOffset;
     // After a rewind, the broker reports the same dead letter again.
-    if (delivery.deadLetter && delivery.offset > this.givenUp) this.noteDeadLetter(delivery.offset);
+    if (delivery.deadLetter && delivery.offset > this.givenUp) this.noteDeadLetter(delivery);
     if (delivery.rewinds < this.rewinds || this.revoked) return;
     if (delivery.isolated) this.isolatedUntil = delivery.nextOffset;
     this.backlog.push(delivery);
@@ -92,13 +104,20 @@ export class Assignment implements Task {
   }
 
   confirm(offset: bigint): void {
-    if (offset > this.committed) this.committed = offset;
+    // An offset beyond the progress is from before a seek.
+    if (offset > this.committed && offset <= this.backlog.offset) this.committed = offset;
     this.wake();
   }
 
   /** Has the running turn check what it waits for. */
   wake(): void {
     this.changed.notify();
+  }
+
+  /** Acts on a new assignment, which needs a turn for `onAssigned` even if it gets no delivery. */
+  start(): void {
+    this.paused = this.context.isPaused(this.assignment);
+    this.step();
   }
 
   checkPause(): void {
@@ -129,6 +148,7 @@ export class Assignment implements Task {
 
   toResumed(): ResumedAssignment {
     const { id, received, revoked } = this;
+    this.progress.dropOutputs();
     return { id, grant: this.assignment.grant, processed: this.backlog.offset, received, revoked };
   }
 
@@ -136,6 +156,10 @@ export class Assignment implements Task {
   resume(stream: ConsumeStream): void {
     const backsOff = this.action !== RESUME && this.backoffTimer && !this.paused && !this.revoked;
     [this.progress.stream, this.action, this.rewinds] = [stream, RESUME, 0n];
+    if (this.progress.seek !== undefined) {
+      this.rewinds++;
+      this.progress.send();
+    }
     // Only a release ends an assignment that the member keeps.
     if (this.ended) this.progress.send(RELEASE);
     else if (backsOff) this.rewind(BACK_OFF);
@@ -147,7 +171,9 @@ export class Assignment implements Task {
     this.running = true;
     this.member.onTurnStart(this);
     try {
-      const stuck = await this.turn();
+      let stuck: Retry | undefined;
+      if (!this.awaitsStart) stuck = await this.turn();
+      else if (this.mayCall()) await this.chooseStart();
       freeHandler();
       if (stuck) await this.recover(stuck);
       if (this.backlog.takeFinished() && !this.ended) this.progress.send();
@@ -159,10 +185,25 @@ export class Assignment implements Task {
     this.member.onTurnEnd(this);
   }
 
-  private noteDeadLetter(position: bigint): void {
+  private async chooseStart(): Promise<void> {
+    const { topic, partition, offset } = this.assignment;
+    const chosen = await this.context.options.onAssigned?.(topic, partition, offset);
+    this.awaitsStart = false;
+    if (chosen === undefined || checkOffset(chosen) === offset || this.ended) return;
+    this.backlog.seek(chosen);
+    this.rewinds++;
+    this.received = chosen;
+    this.isolatedUntil = 0n;
+    this.givenUp = -1n;
+    if (this.committed >= chosen) this.committed = chosen - 1n;
+    this.progress.startAt(chosen);
+  }
+
+  private noteDeadLetter({ offset: position, pendingLetter }: PartitionDelivery): void {
     this.givenUp = position;
+    this.pendingLetter = pendingLetter;
     if (this.retry?.position.offset === position) this.retry = undefined;
-    this.context.policy.givenUp(this.place(position));
+    this.context.policy.givenUp(this.place(position), !pendingLetter);
   }
 
   private place(position: bigint): PartitionOffset {
@@ -179,7 +220,7 @@ export class Assignment implements Task {
     if (this.running) return;
     clearTimeout(this.listTimer);
     // A turn keeps its record through a break, during which the broker can give that record up.
-    if (this.backlog.at(0)?.position === this.givenUp) this.advance(1);
+    if (this.backlog.at(0)?.position === this.givenUp) this.passDeadLetter(this.pendingLetter);
     if (this.ended) this.backlog.clear();
     else if (this.revoked) {
       this.progress.send(RELEASE);
@@ -196,7 +237,7 @@ export class Assignment implements Task {
 
   /** Returns how long it is until a turn has something to do. */
   private waitMs(): number {
-    return this.backlog.hasEncoded ? 0 : this.listWaitMs();
+    return this.awaitsStart || this.backlog.hasEncoded ? 0 : this.listWaitMs();
   }
 
   /** Returns how long the decoded records wait for further ones. */
@@ -236,9 +277,15 @@ export class Assignment implements Task {
         await this.commitFirst(count);
         if (!this.isCommitted || !confirmation.isValid() || connection.abandoned.aborted) break;
       }
+      let staged: Staged | undefined;
       try {
-        const result = this.call(input);
-        if (isThenable(result)) await result;
+        if (pending.position === this.refused?.offset) throw this.takeRefusal(this.refused);
+        // The transformation may change its record.
+        const inherited = handler.transforms && traceContextOf(pending.record.headers);
+        let result = this.call(input);
+        if (isThenable(result)) result = await result;
+        if (inherited) staged = this.progress.outputs.stage(result, connection.settings.traceparent, inherited);
+        else if (Array.isArray(result)) await awaitWrites(result);
       } catch (error) {
         if (this.finishCall() || connection.abandoned.aborted) break;
         // With `atMostOnce` the record never comes again, so the application must learn of it.
@@ -249,7 +296,10 @@ export class Assignment implements Task {
       connection.counters.handled += count;
       // The cause of the failure was temporary, so the remaining records form a list again.
       if (retry) this.singlyUntil = 0n;
+      if (staged) this.progress.keep(staged, pending.position);
       if (!settings.atMostOnce) this.advance(count);
+      if (this.progress.stream.isCongested)
+        await this.changed.until(() => !this.progress.stream.isCongested || !this.mayCall());
       now = performance.now();
       if (handler.list || now >= end) break;
       if (pacer.isDue(now)) {
@@ -258,6 +308,14 @@ export class Assignment implements Task {
       }
     }
     return undefined;
+  }
+
+  /** Returns the failure of an output that the broker has refused, and continues the count of its input's attempts. */
+  private takeRefusal({ offset, attempt, error }: RefusedOutput): TidemillError {
+    this.refused = undefined;
+    this.retry = new Retry(this.place(offset));
+    this.retry.attempts = this.retry.backoff.attempts = Math.max(attempt - 1, 0);
+    return TidemillError.from(error);
   }
 
   private call(input: DeliveredRecord | DeliveredRecord[]): unknown {
@@ -303,6 +361,12 @@ export class Assignment implements Task {
     if (!this.ended) this.progress.advanced();
   }
 
+  /** Passes the first record. A transformation's letter is written in the transaction that commits that. */
+  private passDeadLetter(letter: GivenUpInput | undefined): void {
+    if (letter) this.backlog.letters.push(letter);
+    this.advance(1);
+  }
+
   /** Commits the first records before they are handled. Returns when the handler may start, or the assignment ends. */
   private async commitFirst(count: number): Promise<void> {
     this.advance(count);
@@ -343,6 +407,10 @@ export class Assignment implements Task {
   private async recover(retry: Retry): Promise<void> {
     let minimumMs = 0;
     if (retry.deadLetter && !this.ended) {
+      if (this.context.handler.transforms) {
+        this.passDeadLetter(this.context.policy.toLetter(retry.deadLetter, retry.position));
+        return;
+      }
       const error = await this.context.policy.writeDeadLetter(retry.deadLetter, retry.position);
       if (!error) {
         this.advance(1);

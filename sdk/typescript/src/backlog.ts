@@ -1,5 +1,5 @@
 import { BatchReader } from "./batch-reader.js";
-import type { PartitionAssignment, PartitionDelivery } from "./gen/tidemill/v1/messages.js";
+import type { GivenUpInput, PartitionAssignment, PartitionDelivery } from "./gen/tidemill/v1/messages.js";
 import type { Notices } from "./notices.js";
 import { toConsumed, type DeliveredRecord, type Place } from "./records.js";
 
@@ -17,6 +17,8 @@ export interface Pending {
 
 /** The unprocessed records of one assignment. Batches stay encoded until their records are needed. */
 export class Backlog {
+  /** For a transformation: the dead letters of the records that `offset` has passed since the last update. */
+  readonly letters: GivenUpInput[] = [];
   private unopened: DeliveryReader[] = [];
   private current: DeliveryReader | undefined;
   private decoded: Pending[] = [];
@@ -83,7 +85,8 @@ export class Backlog {
     while (this.size < count) {
       const record = current.next();
       if (!record) {
-        const { nextOffset } = current.delivery;
+        const { offset, nextOffset, pendingLetter } = current.delivery;
+        if (pendingLetter && offset >= current.from) this.letters.push(pendingLetter);
         [this.current, this.decodedUntil] = [undefined, nextOffset > current.from ? nextOffset : current.from];
         return;
       }
@@ -122,6 +125,12 @@ export class Backlog {
     return this.ends.length < ends.length;
   }
 
+  /** Drops all records, and continues at another offset. */
+  seek(offset: bigint): void {
+    this.clear();
+    this.decodedUntil = offset;
+  }
+
   /** Drops all records except the first `keep` decoded ones, and keeps the offset. */
   clear(keep = 0): void {
     this.decodedUntil = this.at(keep)?.position ?? this.decodedUntil;
@@ -148,8 +157,8 @@ class DeliveryReader {
   }
 
   get isEmpty(): boolean {
-    const { gap, batches, records } = this.delivery;
-    return !gap && batches.length + records.length === 0;
+    const { gap, batches, records, pendingLetter } = this.delivery;
+    return !gap && !pendingLetter && batches.length + records.length === 0;
   }
 
   next(): DeliveredRecord | undefined {

@@ -11,20 +11,23 @@ import { BATCH_OPTIONS, checkGiveUpAfter, CONSUME_OPTIONS } from "./consume-opti
 import { ConsumerContext } from "./consumer-context.js";
 import { consume } from "./consumer.js";
 import type { Counters } from "./counters.js";
-import { closeLimit, integer, invalid, TidemillError } from "./errors.js";
+import { closeLimit, integer, invalid, nonEmpty, TidemillError } from "./errors.js";
 import { AdminService, CreateTopicRequest } from "./gen/tidemill/v1/admin.js";
-import { IfExists } from "./gen/tidemill/v1/common.js";
+import { IfExists, type Header } from "./gen/tidemill/v1/common.js";
+import type { PublishRequest } from "./gen/tidemill/v1/messages.js";
 import { CreateQueueRequest, QueuesService } from "./gen/tidemill/v1/queues.js";
 import { checkOptions, isProperties, type OptionNames } from "./options.js";
 import { Pauses } from "./pauses.js";
+import { PendingWrite } from "./pending-write.js";
 import { Producer } from "./producer.js";
 import { read, type ReadOptions } from "./reader.js";
-import { checkRecord, MESSAGE_FIELDS, RECORD_FIELDS, toMessage } from "./records.js";
-import type { Data, DeliveredRecord, MessageFields, RecordFields } from "./records.js";
+import { checkRecord, MAX_LIST_RECORDS, MESSAGE_FIELDS, RECORD_FIELDS, VALUE_FIELDS } from "./records.js";
+import { toHeaderList, toMessage, toRecord } from "./records.js";
+import type { Data, DeliveredRecord, MessageFields, RecordFields, RecordWithValue } from "./records.js";
 import { DESTINATION_OPTIONS, nameOf, type Destination } from "./room.js";
 import { resolveSettings, type ConnectOptions } from "./settings.js";
 import type { Published, Sent } from "./targets.js";
-import { TRANSFORM_OPTIONS, Transformer, type Transformation, type TransformOptions } from "./transformer.js";
+import { TRANSFORM_OPTIONS, type Outputs, type Transformation, type TransformOptions } from "./transformation.js";
 import { onAbort } from "./waiting.js";
 import { WORK_OPTIONS, Worker, type MessageHandler, type WorkOptions } from "./worker.js";
 import { withOutcome } from "./write-request.js";
@@ -35,7 +38,15 @@ export interface PublishOptions extends RecordFields {
   partition?: number;
   /** Stops waiting. A record that was already sent then has the outcome `unknown`. */
   signal?: AbortSignal;
+  /**
+   * Names this write in up to 128 bytes. The same key and record are stored only once within the topic's
+   * `dedup.window.ms`, or else up to an hour. Such a record is not ordered with others.
+   */
+  idempotencyKey?: string;
 }
+
+/** The options of {@link Client.publishAtomic}. */
+export type AtomicOptions = Pick<PublishOptions, "partition" | "signal">;
 
 /** The options of {@link Client.send}. */
 export interface SendOptions extends MessageFields {
@@ -72,7 +83,8 @@ export interface CloseOptions {
   timeoutMs?: number;
 }
 
-const PUBLISH_OPTIONS: OptionNames<PublishOptions> = { ...RECORD_FIELDS, partition: true, signal: true };
+const ATOMIC_OPTIONS: OptionNames<AtomicOptions> = { partition: true, signal: true };
+const PUBLISH_OPTIONS: OptionNames<PublishOptions> = { ...RECORD_FIELDS, ...ATOMIC_OPTIONS, idempotencyKey: true };
 const SEND_OPTIONS: OptionNames<SendOptions> = { ...MESSAGE_FIELDS, signal: true };
 const TOPIC_OPTIONS: OptionNames<TopicOptions> = { partitions: true, settings: true, keepExisting: true, signal: true };
 const QUEUE_OPTIONS: OptionNames<QueueOptions> = { ...TOPIC_OPTIONS, fifo: true, giveUpAfterMs: true };
@@ -98,8 +110,8 @@ export class Client implements AsyncDisposable {
   private readonly closing = new AbortController();
   private readonly tasks = new Set<Promise<unknown>>();
   private closed = false;
-  /** What `close` rejects with after its time limit. */
-  private cutShort: TidemillError | undefined;
+  /** What `close` rejects with. */
+  private closeError: TidemillError | undefined;
 
   /** The same as {@link connect}. */
   constructor(options: ConnectOptions = {}) {
@@ -111,23 +123,57 @@ export class Client implements AsyncDisposable {
    * Writes a record, and resolves when it is durable. Retries write no duplicates. The error's `outcome` tells whether
    * a failed record may have been written. A value of `null` deletes the key in a compacted topic. `undefined` is refused.
    *
-   * Calls that do not wait for each other share requests and keep their order. Such a caller must handle each promise,
-   * and await {@link waitForRoom} to bound its memory.
+   * Calls that do not wait for each other share requests and keep their order. Such a caller must await
+   * {@link waitForRoom} to bound its memory.
    */
   publish(topic: string, value: Data | null, options: PublishOptions = {}): Promise<Published> {
-    return this.write(() => {
+    return this.write(topic, (pending, context) => {
       checkOptions("publish", options, PUBLISH_OPTIONS);
-      const partition = integer("partition", options.partition, 0, 2 ** 32 - 1);
-      const record = checkRecord(value, options, this.connection.settings.traceparent);
-      return this.producer.publish(topic, partition, record, options.signal);
+      const partition = checkPartition(options);
+      const record = checkRecord(value, options, this.connection.settings.traceparent, context);
+      if (options.idempotencyKey === undefined) {
+        this.producer.publish(topic, partition, record, pending, options.signal);
+        return;
+      }
+      const idempotencyKey = nonEmpty("idempotencyKey", options.idempotencyKey);
+      const request = { topic, partition, records: [toRecord(record)], idempotencyKey, atomic: false };
+      const resolve = (results: Published[]): void => results.forEach((result) => pending.resolve(result));
+      this.producer.publishDirect(request, { resolve, reject: (error) => pending.reject(error) }, options.signal);
+    });
+  }
+
+  /**
+   * Writes all records or none, across the topic's partitions. They are not ordered with the records of other calls.
+   * After the outcome `unknown`, either all are stored or none. The client never repeats such an attempt.
+   */
+  publishAtomic(topic: string, records: readonly RecordWithValue[], options: AtomicOptions = {}): Promise<Published[]> {
+    return this.write(topic, (pending, context) => {
+      checkOptions("publishAtomic", options, ATOMIC_OPTIONS);
+      if (!(records instanceof Array)) throw invalid("invalid records: use an array");
+      integer("number of records", records.length, 1, MAX_LIST_RECORDS);
+      const request: PublishRequest = {
+        topic,
+        partition: checkPartition(options),
+        records: [],
+        idempotencyKey: "",
+        atomic: true,
+      };
+      for (const record of records) {
+        checkOptions("a record", record, VALUE_FIELDS);
+        request.records.push(
+          toRecord(checkRecord(record.value, record, this.connection.settings.traceparent, context)),
+        );
+      }
+      this.producer.publishDirect(request, pending, options.signal);
     });
   }
 
   /** Sends a message to a queue, in the same way as {@link publish}. */
   send(queue: string, body: Data, options: SendOptions = {}): Promise<Sent> {
-    return this.write(() => {
+    return this.write(queue, (pending, context) => {
       checkOptions("send", options, SEND_OPTIONS);
-      return this.producer.send(queue, toMessage(body, options, this.connection.settings.traceparent), options.signal);
+      const message = toMessage(body, options, this.connection.settings.traceparent, context);
+      this.producer.send(queue, message, pending, options.signal);
     });
   }
 
@@ -146,7 +192,10 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** Resolves when all earlier calls of {@link publish} and {@link send} have settled. Each reports its own failure. */
+  /**
+   * Waits until all earlier writes have settled. If writes have failed since the last call whose promises were neither
+   * awaited nor given a callback, it rejects with the first such error and their number. So does {@link close}.
+   */
   flush(): Promise<void> {
     return this.producer.flush();
   }
@@ -201,7 +250,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Yields the records of a topic, in order per partition, without a group and without committing. It repeats nothing
-   * after a broken connection. Leaving the loop, the signal and {@link close} end it.
+   * after a broken connection. Leaving the loop, the signal and {@link close} end it. The last two make a read with an
+   * end fail, unless it is complete.
    * @throws {@link TidemillError} if an argument is invalid, or the client is closed.
    */
   read(topic: string, options: ReadOptions = {}): AsyncGenerator<DeliveredRecord, void> {
@@ -221,20 +271,25 @@ export class Client implements AsyncDisposable {
     return this.runHandlers(options.signal, (stop) => new Worker(this.connection, queue, options, handler, stop).run());
   }
 
+  /** With `cancelOnLoss`, the transformation also gets a signal. */
+  transform(
+    topics: Topics,
+    options: TransformOptions & { cancelOnLoss: boolean },
+    transformation: (record: DeliveredRecord, signal: AbortSignal) => Outputs,
+  ): Promise<void>;
   /**
-   * Like {@link consume}, but writes the outputs and commits the inputs in one transaction, so that each input takes
-   * effect exactly once. Outputs inherit the `traceparent` of their input.
+   * Like {@link consume}, but the broker commits the returned records and the inputs in one transaction, so that each
+   * input takes effect exactly once. An output with a wrong size, key or schema is a failure of its input. An output
+   * without a `traceparent` inherits the trace context of its input.
    */
+  transform(topics: Topics, options: TransformOptions, transformation: Transformation<DeliveredRecord>): Promise<void>;
   async transform(
     topics: Topics,
     options: TransformOptions,
-    transformation: Transformation<DeliveredRecord>,
+    transformation: CancellableHandler<DeliveredRecord>,
   ): Promise<void> {
     checkOptions("transform", options, TRANSFORM_OPTIONS);
-    checkHandler(transformation);
-    return this.runHandlers(options.signal, (stop) =>
-      new Transformer(this.connection, options, transformation, stop).run(topics),
-    );
+    return this.runConsumer(topics, options, { each: transformation, transforms: true });
   }
 
   /**
@@ -303,10 +358,10 @@ export class Client implements AsyncDisposable {
     await Promise.allSettled(this.tasks);
     // Handlers could publish until now.
     this.closed = true;
-    await this.flush();
+    await this.flush().catch((error: unknown) => (this.closeError ??= TidemillError.from(error)));
     clearTimeout(timer);
     this.connection.channel.close();
-    if (this.cutShort) throw this.cutShort;
+    if (this.closeError) throw this.closeError;
   }
 
   /** Calls {@link close} at the end of the scope of `await using`. */
@@ -320,7 +375,7 @@ export class Client implements AsyncDisposable {
     const { notWritten, unknown } = this.producer.abandon();
     if (notWritten + unknown + this.tasks.size > 0) {
       const records = `records not written: ${notWritten}, records with an unknown outcome: ${unknown}`;
-      this.cutShort = closeLimit(`${records}, unfinished consumers and workers: ${this.tasks.size}`);
+      this.closeError = closeLimit(`${records}, unfinished consumers and workers: ${this.tasks.size}`);
     }
     this.connection.abandon();
   }
@@ -329,13 +384,21 @@ export class Client implements AsyncDisposable {
     return { signal, deadline: performance.now() + this.connection.settings.deliveryTimeoutMs };
   }
 
-  private write<Result>(add: () => Promise<Result>): Promise<Result> {
+  /** @param add - Gets the headers of the write's span, if there is one. */
+  private write<Result>(
+    destination: string,
+    add: (pending: PendingWrite<Result>, context?: Header[]) => void,
+  ): Promise<Result> {
+    const pending = new PendingWrite<Result>(this.producer.failures);
     try {
       if (this.closed) throw closedError();
-      return add();
+      const span = this.connection.settings.tracer?.(destination);
+      if (span) pending.endSpan = (error) => this.connection.endSpan(span, error);
+      add(pending, span && toHeaderList(span.headers));
     } catch (error) {
-      return Promise.reject(withOutcome(TidemillError.from(error), false));
+      pending.reject(withOutcome(TidemillError.from(error), false));
     }
+    return pending.promise;
   }
 
   private runConsumer(topics: Topics, options: ConsumeOptions, handler: Handler): Promise<void> {
@@ -370,6 +433,10 @@ export class Client implements AsyncDisposable {
       for (const forget of subscriptions) forget();
     }
   }
+}
+
+function checkPartition({ partition }: AtomicOptions): number | undefined {
+  return integer("partition", partition, 0, 2 ** 32 - 1);
 }
 
 function checkHandler(handler: unknown): void {

@@ -5,7 +5,7 @@ import { closeLimit, describe, TidemillError, withFields } from "./errors.js";
 import { MessagesClient } from "./gen/tidemill/v1/messages.js";
 import { QueuesClient } from "./gen/tidemill/v1/queues.js";
 import { Rotation } from "./rotation.js";
-import type { Settings } from "./settings.js";
+import type { Settings, WriteSpan } from "./settings.js";
 import { Backoff, onAbort } from "./waiting.js";
 
 /** The broker responds within 30 seconds, also during a failover. */
@@ -71,6 +71,15 @@ export class Connection {
     } catch (error) {
       // Many callers are event listeners or background tasks, whose errors would reach nobody.
       process.emitWarning(`tidemill: ${message} (the logger failed: ${describe(error)})`);
+    }
+  }
+
+  /** A tracer that throws must not change the result of a write. */
+  endSpan(span: WriteSpan, error: TidemillError | undefined): void {
+    try {
+      span.end(error);
+    } catch (thrown) {
+      this.warn(`cannot end a span: ${describe(thrown)}`);
     }
   }
 

@@ -12,7 +12,7 @@ export type Topics = string | readonly string[] | { pattern: string };
 /** What to do about a record whose handler failed. After `stop`, the consumer rejects with the handler's error. */
 export type ErrorAction = "retry" | "skip" | "stop";
 
-/** Handles one record. It may return a promise, and fails by throwing or rejecting. */
+/** Handles one record. It may return a promise or a list of them, and fails by throwing or rejecting. */
 export type RecordHandler<Input = ConsumedRecord> = (record: Input) => unknown;
 
 /**
@@ -72,9 +72,18 @@ export interface ConsumeOptions extends GroupOptions {
    * reaches its time limit. The result of such a call is ignored. It excludes `atMostOnce`. Default: false.
    */
   cancelOnLoss?: boolean;
+  /**
+   * Chooses where a newly assigned partition starts, for offsets that are stored elsewhere. It gets the offset at which
+   * the group would start, and returns the `position` of the first record to handle, or `undefined` for that offset. It
+   * runs like a call of the handler.
+   */
+  onAssigned?: (topic: string, partition: number, offset: bigint) => bigint | undefined | Promise<bigint | undefined>;
 }
 
-export const GROUP_OPTIONS: OptionNames<GroupOptions> = {
+/** The options that a transformation shares with a consumer. */
+export const MEMBER_OPTIONS: OptionNames<
+  Omit<ConsumeOptions, "batchSize" | "batchWaitMs" | "atMostOnce" | "onAssigned">
+> = {
   group: true,
   start: true,
   name: true,
@@ -84,24 +93,25 @@ export const GROUP_OPTIONS: OptionNames<GroupOptions> = {
   onError: true,
   onGap: true,
   onUnreadable: true,
-};
-
-export const CONSUME_OPTIONS: OptionNames<Omit<ConsumeOptions, "batchSize" | "batchWaitMs">> = {
-  ...GROUP_OPTIONS,
   concurrency: true,
   deadLetterTopic: true,
   giveUpAfterMs: true,
   maxAttempts: true,
-  atMostOnce: true,
   cancelOnLoss: true,
+};
+
+export const CONSUME_OPTIONS: OptionNames<Omit<ConsumeOptions, "batchSize" | "batchWaitMs">> = {
+  ...MEMBER_OPTIONS,
+  atMostOnce: true,
+  onAssigned: true,
 };
 
 export const BATCH_OPTIONS: OptionNames<ConsumeOptions> = { ...CONSUME_OPTIONS, batchSize: true, batchWaitMs: true };
 
-/** A consumer's handler, for single records or for lists. */
+/** A consumer's handler, for single records or for lists. A transformation is one that returns outputs. */
 export type Handler =
-  | { each: CancellableHandler<DeliveredRecord>; list?: undefined }
-  | { list: CancellableHandler<DeliveredRecord[]>; each?: undefined };
+  | { each: CancellableHandler<DeliveredRecord>; list?: undefined; transforms?: true }
+  | { list: CancellableHandler<DeliveredRecord[]>; each?: undefined; transforms?: undefined };
 
 /** A consumer's checked options, with their defaults. */
 export interface ConsumerSettings {
@@ -119,7 +129,7 @@ export interface ConsumerSettings {
 }
 
 /** Checks the arguments that all members have, and builds their request. */
-export function toConsumeRequest(topics: Topics, options: GroupOptions): ConsumeRequest {
+export function toConsumeRequest(topics: Topics, options: GroupOptions & { transactionalId?: string }): ConsumeRequest {
   const { group, start = "earliest", name } = options;
   if (!group) throw invalid("group is required");
   const instance = options.instance ? nonEmpty("instance", options.instance) : undefined;
@@ -128,8 +138,7 @@ export function toConsumeRequest(topics: Topics, options: GroupOptions): Consume
     group,
     startAt: toStartAt(start),
     instance,
-    memberName: memberName(name || instance),
-    reportRevocations: true,
+    memberName: memberName(name || options.transactionalId || instance),
     reportFailures: true,
     revokeTimeoutMs: 300_000,
     allowRenewal: true,
@@ -146,6 +155,12 @@ export function toStartAt(start: unknown): StartAt {
   if (start === "earliest" || start === "latest") return { [start]: true };
   if (start instanceof Date) return { timestampMs: BigInt(integer("start", start.getTime(), 0, 8.64e15)) };
   throw invalid('invalid start: use "earliest", "latest" or a Date');
+}
+
+/** Checks the offset at which a partition is to start, and returns it. */
+export function checkOffset(offset: unknown): bigint {
+  if (typeof offset === "bigint" && offset >= 0n && offset < 2n ** 63n) return offset;
+  throw invalid(`invalid offset ${String(offset)}: use a bigint from 0n to 2n ** 63n - 1n`);
 }
 
 /** Checks the option of a consumer or a new queue, and returns it. */

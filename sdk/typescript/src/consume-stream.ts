@@ -1,17 +1,19 @@
 import type { ClientDuplexStream } from "@grpc/grpc-js";
-import type { Backlog } from "./backlog.js";
 import { BATCH_CODECS } from "./batch-reader.js";
 import type { Connection } from "./connection.js";
 import { TidemillError } from "./errors.js";
-import { ConsumeStreamStart, FailedRecord, PartitionAction, PartitionUpdate } from "./gen/tidemill/v1/messages.js";
-import type { ConsumeStreamRequest, ConsumeStreamResponse, PartitionAssignment } from "./gen/tidemill/v1/messages.js";
-import { errorText } from "./text.js";
+import { ConsumeStreamStart } from "./gen/tidemill/v1/messages.js";
+import type { ConsumeStreamRequest, ConsumeStreamResponse, PartitionUpdate } from "./gen/tidemill/v1/messages.js";
+import { MAX_OUTPUT_WEIGHT, weightOf } from "./outputs.js";
+import type { Progress } from "./progress.js";
 import { onAbort } from "./waiting.js";
 
 /** Progress must be reported within 100 ms, and timers can be late. */
 const REPORT_DELAY_MS = 50;
 /** This keeps a request small even if every update has an error's text. */
 const MAX_UPDATES = 1000;
+/** No call starts while this much waits for the transport. The broker's window bounds only the inputs. */
+const MAX_UNSENT_WEIGHT = 16 << 20;
 
 /** One ConsumeStream call. It collects the updates of all assignments into few requests. */
 export class ConsumeStream {
@@ -22,6 +24,10 @@ export class ConsumeStream {
   ended = false;
   /** Why the stream ended, unless that was OK. */
   error: TidemillError | undefined;
+  /** Called when `isCongested` may have become false. */
+  onDrain: (() => void) | undefined;
+  /** Of the outputs that the transport has not taken yet. */
+  private unsentWeight = 0;
   private readonly call: ClientDuplexStream<ConsumeStreamRequest, ConsumeStreamResponse>;
   private readonly updates: PartitionUpdate[] = [];
   private readonly changed = new Set<Progress>();
@@ -50,10 +56,14 @@ export class ConsumeStream {
     this.forgetClose = onAbort(connection.abandoned, () => this.cancel());
   }
 
+  get isCongested(): boolean {
+    return !this.ended && this.unsentWeight >= MAX_UNSENT_WEIGHT;
+  }
+
   /** Sends an update once the event loop gets its turn. */
   send(update: PartitionUpdate, commitNow: boolean): void {
     if (!this.isWritable) return;
-    this.updates.push(update);
+    this.add(update);
     this.commitNow ||= commitNow;
     this.soon ??= setImmediate(() => this.flush());
   }
@@ -82,8 +92,13 @@ export class ConsumeStream {
     return !this.ended && !this.isClosed;
   }
 
+  private add(update: PartitionUpdate): void {
+    this.updates.push(update);
+    this.unsentWeight += weightOf(update);
+  }
+
   private collect(): void {
-    for (const progress of this.changed) if (progress.isChanged) this.updates.push(progress.takeUpdate());
+    for (const progress of this.changed) if (progress.isChanged) this.add(progress.takeUpdate());
     this.changed.clear();
   }
 
@@ -92,8 +107,18 @@ export class ConsumeStream {
     this.collect();
     const { updates } = this;
     while (updates.length > 0) {
-      const next = updates.splice(0, MAX_UPDATES);
-      this.call.write({ updates: next, commitNow: this.commitNow && updates.length === 0 });
+      let [count, weight] = [0, 0];
+      for (const update of updates) {
+        if (count === MAX_UPDATES || (count > 0 && weight + weightOf(update) > MAX_OUTPUT_WEIGHT)) break;
+        count++;
+        weight += weightOf(update);
+      }
+      const next = updates.splice(0, count);
+      this.call.write({ updates: next, commitNow: this.commitNow && updates.length === 0 }, () => {
+        const wasCongested = this.isCongested;
+        this.unsentWeight -= weight;
+        if (wasCongested) this.onDrain?.();
+      });
     }
     this.commitNow = false;
   }
@@ -111,61 +136,5 @@ export class ConsumeStream {
     this.forgetClose?.();
     this.call.cancel();
     this.onEnd();
-  }
-}
-
-/** What the broker has not been told yet about one assignment. */
-export class Progress {
-  isChanged = false;
-  private failures = 0;
-  private error = "";
-  private failing = false;
-  private failedRecord: FailedRecord | undefined;
-
-  /** @param stream - While it has ended, the reports wait for the one that replaces it. */
-  constructor(
-    public stream: ConsumeStream,
-    private readonly assignment: PartitionAssignment,
-    private readonly backlog: Backlog,
-  ) {}
-
-  /** Reports that the backlog's offset has moved. */
-  advanced(): void {
-    this.failing = false;
-    this.sendLater();
-  }
-
-  /** @param failing - Whether the failure was at the first unprocessed record. */
-  failed(error: unknown, failing: boolean): void {
-    this.failures++;
-    [this.error, this.failing] = [errorText(error), failing];
-    this.sendLater();
-  }
-
-  /** Reports a failed call for one record, from which the broker decides when to give the record up. */
-  failedAt(position: bigint): void {
-    const earlier = this.failedRecord?.offset === position ? this.failedRecord.calls : 0;
-    this.failedRecord = FailedRecord.create({ offset: position, calls: earlier + 1 });
-    this.sendLater();
-  }
-
-  send(action?: PartitionAction, commitNow = false): void {
-    if (!this.stream.ended) this.stream.send(this.takeUpdate(action), commitNow);
-  }
-
-  takeUpdate(action = PartitionAction.PARTITION_ACTION_UNSPECIFIED): PartitionUpdate {
-    const { failures, error, failing, assignment, failedRecord: failed } = this;
-    const { offset } = this.backlog;
-    [this.isChanged, this.failures, this.error, this.failing] = [false, 0, "", false];
-    this.failedRecord = undefined;
-    // The broker refuses an offset that no delivery has reached.
-    const processed = offset > assignment.offset ? offset : undefined;
-    return PartitionUpdate.create({ assignment: assignment.id, processed, failures, error, failing, action, failed });
-  }
-
-  private sendLater(): void {
-    if (this.isChanged) return;
-    this.isChanged = true;
-    this.stream.sendLater(this);
   }
 }

@@ -2,7 +2,7 @@ import type { Connection } from "./connection.js";
 import type { ConsumerSettings, GroupOptions } from "./consume-options.js";
 import { describe, invalid, isInstance, TidemillError } from "./errors.js";
 import { MessagesService, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
-import type { PublishDeadLetterRequest } from "./gen/tidemill/v1/messages.js";
+import type { GivenUpInput, PublishDeadLetterRequest } from "./gen/tidemill/v1/messages.js";
 import { Reject } from "./lease.js";
 import { describePlace, type DeliveredRecord } from "./records.js";
 import { errorText } from "./text.js";
@@ -23,7 +23,7 @@ export class FailurePolicy {
   constructor(
     private readonly connection: Connection,
     private readonly options: GroupOptions,
-    private readonly settings: Partial<ConsumerSettings> = {},
+    private readonly settings: ConsumerSettings,
   ) {}
 
   /** Throws if the consumer would read its own dead letters. */
@@ -82,10 +82,21 @@ export class FailurePolicy {
     return false;
   }
 
-  /** Notes a dead letter that the broker has written. */
-  givenUp(position: PartitionOffset): void {
-    this.connection.counters.deadLetters++;
+  /** Notes a record that the broker has given up. A transformation's is counted when it is committed. */
+  givenUp(position: PartitionOffset, isWritten: boolean): void {
+    if (isWritten) this.connection.counters.deadLetters++;
     this.connection.warn(`the broker has made a dead letter of the record at ${describePosition(position)}`);
+  }
+
+  /** Returns the dead letter that a transformation commits together with its progress. */
+  toLetter(
+    { deadLetterTopic, attempts, rejected, error }: PublishDeadLetterRequest,
+    position: PartitionOffset,
+  ): GivenUpInput {
+    this.connection.warn(
+      `sending the record at ${describePosition(position)} to the dead-letter topic ${deadLetterTopic}: ${error}`,
+    );
+    return { offset: position.offset, attempts, rejected, error };
   }
 
   /** Makes one attempt to write a dead letter, and returns the error if that fails. */

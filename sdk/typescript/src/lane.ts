@@ -1,10 +1,11 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { cancelled, type Connection } from "./connection.js";
-import { closeLimit, TidemillError } from "./errors.js";
+import type { Connection } from "./connection.js";
+import { TidemillError } from "./errors.js";
 import type { Publisher } from "./gen/tidemill/v1/common.js";
 import { MessagesService } from "./gen/tidemill/v1/messages.js";
+import type { PendingWrite } from "./pending-write.js";
 import { takeRequest } from "./records.js";
-import { Condition, onAbort } from "./waiting.js";
+import { Condition } from "./waiting.js";
 import { Entry, WriteRequest, type Attempt, type Target } from "./write-request.js";
 
 /** After this pause the lane asks for a new Publisher, to learn about added partitions. */
@@ -65,16 +66,14 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
     private readonly events: LaneEvents,
   ) {}
 
-  add(item: Item, size: number, signal: AbortSignal | undefined): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const entry = new Entry(item, size, this.deadline(), this.connection.counters, resolve, reject);
-      if (signal) entry.forgetSignal = onAbort(signal, () => entry.fail(cancelled(signal), entry.state !== "waiting"));
-      this.events.held(size + this.target.overheadBytes);
-      this.waiting.push(entry);
-      this.waitingBytes += size;
-      if (this.added++ === this.finished) void this.run();
-      else this.scheduleFollowers();
-    });
+  add(item: Item, size: number, pending: PendingWrite<Result>, signal: AbortSignal | undefined): void {
+    const entry = new Entry<Item, Result>(item, size, this.deadline(), this.connection.counters, pending);
+    entry.watch(signal);
+    this.events.held(size + this.target.overheadBytes);
+    this.waiting.push(entry);
+    this.waitingBytes += size;
+    if (this.added++ === this.finished) void this.run();
+    else this.scheduleFollowers();
   }
 
   /** Waits for the records that have been added so far. */
@@ -89,12 +88,7 @@ export class Lane<Item, Result, To extends Target<Item, Result> = Target<Item, R
 
   /** Fails all records at the time limit of `close`, and returns for each whether it may have been written. */
   abandon(): boolean[] {
-    return this.unsettled().map((entry) => {
-      const last = entry.error ?? this.lastError;
-      const inDoubt = entry.inDoubt || entry.state === "in flight";
-      entry.fail(closeLimit(last ? `the last error was: ${last.message}` : "the record was not confirmed"), inDoubt);
-      return inDoubt;
-    });
+    return this.unsettled().map((entry) => entry.abandon(this.lastError));
   }
 
   private unsettled(): Entry<Item, Result>[] {

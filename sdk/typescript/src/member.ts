@@ -107,7 +107,8 @@ export class Member implements Membership {
       if (isAborted(finished)) break;
       if (this.confirmed) this.hurryUntil = performance.now() + HURRY_MS;
       const hurriedMs = this.confirmed ? 0 : HURRIED_BACKOFF_MS;
-      await streams.pause(error, performance.now() < this.hurryUntil ? hurriedMs : Infinity);
+      const hurries = performance.now() < this.hurryUntil && !streams.awaits(error);
+      await streams.pause(error, hurries ? hurriedMs : Infinity);
       if (this.assignments.size > 0) stopError = error;
     }
     return stopError;
@@ -151,7 +152,7 @@ export class Member implements Membership {
   }
 
   private open(): ConsumeStream {
-    const { connection, request, settings } = this.context;
+    const { connection, request, settings, handler } = this.context;
     for (const id of [...this.assignments.keys()].slice(MAX_RESUMED)) this.lose(id);
     const assignments = [...this.assignments.values()].map((assignment) => assignment.toResumed());
     const resumption = { token: this.token, stream: ++this.streamNumber, assignments };
@@ -161,30 +162,30 @@ export class Member implements Membership {
     this.confirmation.reset();
     const stream: ConsumeStream = new ConsumeStream(
       connection,
-      { consume: request, resumption, deadLetterTopic, giveUpAfterMs, maxAttempts },
+      { consume: request, resumption, deadLetterTopic, giveUpAfterMs, maxAttempts, transform: handler.transforms },
       (response, isFirst) => this.accept(stream, response, isFirst),
       () => this.onEnd(),
     );
+    stream.onDrain = () => this.wake();
     return (this.stream = stream);
   }
 
   private accept(stream: ConsumeStream, response: ConsumeStreamResponse, isFirst: boolean): void {
     const { assignments, context } = this;
-    const { deliveries, resumeToken, released } = response;
-    if (isFirst && !response.resumable) {
-      stream.cancel(unsupported("the broker cannot resume consumers"));
+    const { deliveries, resumeToken, released, committedOutputs } = response;
+    const missing = isFirst && this.missingAbility(response);
+    if (missing) {
+      stream.cancel(unsupported(`the broker cannot ${missing}`));
       return;
     }
-    if (isFirst && context.settings.deadLetterTopic !== undefined && !response.givesUp) {
-      stream.cancel(unsupported("the broker cannot give records up by time"));
-      return;
-    }
+    context.connection.counters.published += Number(committedOutputs);
+    context.connection.counters.deadLetters += Number(response.committedDeadLetters);
     if (isFirst) for (const assignment of assignments.values()) assignment.resume(stream);
     for (const assignment of response.assigned) this.assign(stream, assignment);
     for (const delivery of deliveries) assignments.get(delivery.assignment)?.deliver(delivery);
     for (const { assignment, offset } of response.committed) assignments.get(assignment)?.confirm(offset);
     for (const id of response.revoked) assignments.get(id)?.revoke();
-    for (const id of response.lost) this.lose(id);
+    for (const id of response.lost) this.lose(id, response.lossReasons.find((each) => each.assignment === id)?.reason);
     context.notices.addFailures(response.failures);
     if (context.notices.hasFailures) this.scheduler.add(this.reporting);
     if (resumeToken.length > 0) this.token = Buffer.from(resumeToken);
@@ -193,8 +194,20 @@ export class Member implements Membership {
       this.confirmation.confirm();
     }
     for (const id of released) assignments.delete(id);
-    if (response.confirmed || deliveries.length > 0) this.streams.backoff.reset();
+    // A transformation whose output topic is missing gets deliveries on every stream.
+    const works = context.handler.transforms ? committedOutputs > 0n : response.confirmed || deliveries.length > 0;
+    if (works) this.streams.backoff.reset();
     this.checkStop();
+  }
+
+  /** Returns what the consumer needs and the first response does not confirm. */
+  private missingAbility({ resumable, givesUp, supportsModes }: ConsumeStreamResponse): string | undefined {
+    const { handler, settings, options } = this.context;
+    if (handler.transforms && !supportsModes) return "transform records";
+    if (!resumable) return "resume consumers";
+    if (settings.deadLetterTopic !== undefined && !givesUp) return "give records up by time";
+    if (options.onAssigned && !supportsModes) return "start a partition at a chosen offset";
+    return undefined;
   }
 
   private assign(stream: ConsumeStream, assigned: PartitionAssignment): void {
@@ -208,15 +221,20 @@ export class Member implements Membership {
     if (assigned.recreated) context.notices.recreated(assigned.topic);
     const assignment = new Assignment(context, this, stream, assigned);
     this.assignments.set(assigned.id, assignment);
-    assignment.checkPause();
+    assignment.start();
   }
 
-  private lose(id: bigint): void {
+  private lose(id: bigint, reason?: string): void {
     const assignment = this.assignments.get(id);
     if (!assignment) return;
     this.assignments.delete(id);
     assignment.end();
-    this.context.connection.warn(`lost ${assignment.key}, so its uncommitted records will be delivered again`);
+    const { key } = assignment;
+    this.context.connection.warn(
+      reason
+        ? `${key} restarts at its last commit: ${reason}`
+        : `lost ${key}, so its uncommitted records will be delivered again`,
+    );
   }
 
   private endAll(): void {

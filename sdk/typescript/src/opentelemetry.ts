@@ -1,22 +1,34 @@
 /**
  * Continues OpenTelemetry traces through topics and queues. It needs the package `@opentelemetry/api`, and uses the
- * tracer provider and the context manager that the program has registered.
+ * tracer provider, the context manager and the propagator that the program has registered. Without a propagator, it
+ * uses W3C's trace context and baggage.
  * @packageDocumentation
  */
 
-import { isSpanContextValid, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
-import type { Attributes, Link, SpanContext } from "@opentelemetry/api";
+import { context, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
+import type { Attributes, Context, Link, Span } from "@opentelemetry/api";
 import { describe, isInstance } from "./errors.js";
-import type { ConsumedRecord, QueueMessage } from "./records.js";
+import { extract, formatSpan, inject } from "./propagation.js";
+import { toHeaderList, type ConsumedRecord, type QueueMessage } from "./records.js";
+import type { WriteSpan } from "./settings.js";
+import type { OutputRecord, Outputs } from "./transformation.js";
 
-/** A W3C trace context. Only a version after 00 can have more fields. */
-const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-|$)/;
+/** Starts a producer span for a write, whose context the record carries. Pass this function to `connect` as `tracer`. */
+export function traceSends(destination: string): WriteSpan {
+  const options = { kind: SpanKind.PRODUCER, attributes: attributesOf("send", destination) };
+  const span = trace.getTracer("tidemill").startSpan(`send ${destination}`, options);
+  return {
+    headers: inject(trace.setSpan(context.active(), span)),
+    end(error) {
+      if (error) recordFailure(span, error);
+      span.end();
+    },
+  };
+}
 
-/** Returns the trace context of the active span, if there is one. Pass this function to `connect`. */
+/** Returns the trace context of the active span. As the option of `connect`, it passes on only that, and starts no span. */
 export function traceparent(): string | undefined {
-  const span = trace.getActiveSpan()?.spanContext();
-  if (!span || !isSpanContextValid(span)) return undefined;
-  return `00-${span.traceId}-${span.spanId}-${(span.traceFlags & 0xff).toString(16).padStart(2, "0")}`;
+  return formatSpan(trace.getActiveSpan()?.spanContext());
 }
 
 /** Wraps a handler of `consume`, so that each call runs in a span that continues the record's trace. */
@@ -25,8 +37,25 @@ export function traceRecords<Rest extends unknown[], Result, Input extends Consu
 ): (record: Input, ...rest: Rest) => Promise<Awaited<Result>> {
   return (record, ...rest) => {
     const attributes = { "messaging.tidemill.offset": Number(record.offset) };
-    return inSpan(record, attributes, parse(record.traceparent), [], () => handler(record, ...rest));
+    return inSpan(record, attributes, extract(record), [], () => handler(record, ...rest));
   };
+}
+
+/** Wraps a transformation as {@link traceRecords} does. The outputs without a `traceparent` carry its span. */
+export function traceTransform<Rest extends unknown[], Input extends ConsumedRecord = ConsumedRecord>(
+  transformation: (record: Input, ...rest: Rest) => Outputs,
+): (record: Input, ...rest: Rest) => Promise<OutputRecord[]> {
+  return traceRecords(async (record: Input, ...rest: Rest) => {
+    const own = Object.entries(inject(context.active()));
+    return (await transformation(record, ...rest)).map((output) => {
+      const given = output.headers ?? [];
+      const headers = given instanceof Array ? given : toHeaderList(given);
+      const lacks = (name: string): boolean => !headers.some(({ key }) => key === name);
+      if (output.traceparent !== undefined || !lacks("traceparent")) return output;
+      const added = own.filter(([key]) => lacks(key)).map(([key, value]) => ({ key, value }));
+      return { ...output, headers: [...headers, ...added] };
+    });
+  });
 }
 
 /** Wraps a handler of `consumeBatches`. A list has no single parent, so its span has links to the records' traces. */
@@ -34,10 +63,10 @@ export function traceBatches<Rest extends unknown[], Result, Input extends Consu
   handler: (records: Input[], ...rest: Rest) => Result,
 ): (records: Input[], ...rest: Rest) => Promise<Awaited<Result>> {
   return (records, ...rest) => {
-    const contexts = [...new Set(records.map((record) => record.traceparent))].map(parse);
-    const links = contexts.flatMap((context) => (context ? [{ context }] : []));
+    const spans = records.flatMap((record) => trace.getSpanContext(extract(record)) ?? []);
+    const links = [...new Map(spans.map((span) => [span.spanId, { context: span }])).values()];
     const attributes = { "messaging.batch.message_count": records.length };
-    return inSpan(records[0], attributes, undefined, links, () => handler(records, ...rest));
+    return inSpan(records[0], attributes, ROOT_CONTEXT, links, () => handler(records, ...rest));
   };
 }
 
@@ -47,41 +76,43 @@ export function traceJobs<Rest extends unknown[], Result>(
 ): (message: QueueMessage, ...rest: Rest) => Promise<Awaited<Result>> {
   return (message, ...rest) => {
     const attributes = { "messaging.message.id": message.id };
-    return inSpan(message, attributes, parse(message.traceparent), [], () => handler(message, ...rest));
+    return inSpan(message, attributes, extract(message), [], () => handler(message, ...rest));
   };
 }
 
-function parse(header: string | undefined): SpanContext | undefined {
-  const [, traceId, spanId, flags] = TRACEPARENT.exec(header ?? "") ?? [];
-  if (!traceId || !spanId || !flags) return undefined;
-  const context = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
-  return isSpanContextValid(context) ? context : undefined;
+function attributesOf(operation: string, destination: string | undefined): Attributes {
+  return {
+    "messaging.system": "tidemill",
+    "messaging.operation.name": operation,
+    "messaging.operation.type": operation,
+    "messaging.destination.name": destination,
+  };
 }
 
+function recordFailure(span: Span, error: unknown): void {
+  span.recordException(isInstance(error, Error) ? error : describe(error));
+  span.setStatus({ code: SpanStatusCode.ERROR, message: describe(error) });
+}
+
+/** @param parent - It replaces the active context, which is that of whoever started the consumer. */
 function inSpan<Result>(
   source: { topic: string; partition: number } | undefined,
   own: Attributes,
-  parent: SpanContext | undefined,
+  parent: Context,
   links: Link[],
   call: () => Result,
 ): Promise<Awaited<Result>> {
   const attributes = {
-    "messaging.system": "tidemill",
-    "messaging.operation.name": "process",
-    "messaging.operation.type": "process",
-    "messaging.destination.name": source?.topic,
+    ...attributesOf("process", source?.topic),
     "messaging.destination.partition.id": source?.partition.toString(),
     ...own,
   };
-  // The active context is that of whoever started the consumer, which has nothing to do with this record.
-  const context = parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT;
   const [name, options] = [`process ${source?.topic ?? ""}`, { kind: SpanKind.CONSUMER, attributes, links }];
-  return trace.getTracer("tidemill").startActiveSpan(name, options, context, async (span): Promise<Awaited<Result>> => {
+  return trace.getTracer("tidemill").startActiveSpan(name, options, parent, async (span): Promise<Awaited<Result>> => {
     try {
       return await call();
     } catch (error) {
-      span.recordException(isInstance(error, Error) ? error : describe(error));
-      span.setStatus({ code: SpanStatusCode.ERROR, message: describe(error) });
+      recordFailure(span, error);
       throw error;
     } finally {
       span.end();

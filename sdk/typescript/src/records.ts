@@ -5,7 +5,9 @@ import type * as messages from "./gen/tidemill/v1/messages.js";
 import type * as queues from "./gen/tidemill/v1/queues.js";
 import { checkOptions, isProperties, type OptionNames } from "./options.js";
 
-/** The most records or messages in a request other than `PublishBatch`. */
+/** The most records in a `Publish` request, or outputs in a stream's request. */
+export const MAX_LIST_RECORDS = 100_000;
+/** The most messages in a `Send` request. */
 export const MAX_REQUEST_RECORDS = 10_000;
 /** What the client needs for each record that it holds, apart from the record's bytes. */
 export const RECORD_OVERHEAD_BYTES = 192;
@@ -13,6 +15,8 @@ export const RECORD_OVERHEAD_BYTES = 192;
 export const WIRE_OVERHEAD_BYTES = 48;
 /** A request stays below nginx's default limit of 1 MiB. The rest is for its other fields. */
 const MAX_REQUEST_BYTES = (1 << 20) - 4096;
+
+const TRACE_HEADERS = new Set(["traceparent", "tracestate", "baggage"]);
 
 /** Bytes, or text that is stored as UTF-8. The client copies bytes, so the caller can reuse its buffer. */
 export type Data = string | Uint8Array;
@@ -33,6 +37,12 @@ export interface RecordFields extends Envelope {
   timestampMs?: number | bigint;
 }
 
+/** A record together with its value. */
+export interface RecordWithValue extends RecordFields {
+  /** `null` is a tombstone, which deletes the key in a compacted topic. */
+  value: Data | null;
+}
+
 /** The optional parts of a message for a queue. */
 export interface MessageFields extends Envelope {
   /** How long the message stays invisible. Default: the queue's delay. */
@@ -48,6 +58,7 @@ export interface MessageFields extends Envelope {
 const ENVELOPE_FIELDS: OptionNames<Envelope> = { key: true, headers: true, traceparent: true };
 const HEADER_FIELDS: OptionNames<Header> = { key: true, value: true };
 export const RECORD_FIELDS: OptionNames<RecordFields> = { ...ENVELOPE_FIELDS, timestampMs: true };
+export const VALUE_FIELDS: OptionNames<RecordWithValue> = { ...RECORD_FIELDS, value: true };
 export const MESSAGE_FIELDS: OptionNames<MessageFields> = {
   ...ENVELOPE_FIELDS,
   delayMs: true,
@@ -85,7 +96,7 @@ export interface DeliveredRecord extends ConsumedRecord {
 export type QueueMessage = queues.QueueMessage & Traced;
 
 /** Returns the trace context for a record that has none. */
-type Tracer = (() => string | undefined) | undefined;
+export type Tracer = (() => string | undefined) | undefined;
 
 /** A partition of a topic. */
 export interface Place {
@@ -101,26 +112,36 @@ export interface CheckedRecord {
   timestampMs: number;
 }
 
-export function checkRecord(value: Data | null, fields: RecordFields, tracer: Tracer): CheckedRecord {
+/** @param context - The headers of a trace context, which the record gets unless it has a `traceparent`. */
+export function checkRecord(
+  value: Data | null,
+  fields: RecordFields,
+  tracer: Tracer,
+  context?: readonly Header[],
+): CheckedRecord {
   const timestampMs = integer("timestampMs", Number(fields.timestampMs ?? 0), 0, Number.MAX_SAFE_INTEGER);
   const key = optionalData("key", fields.key);
-  const headers = toHeaders(fields, tracer);
+  const headers = toHeaders(fields, tracer, context);
   return { key, value: checkValue(value), headers, timestampMs };
 }
 
 /** Builds a record for `Publish`. */
-export function toRecord(data: Data | null, fields: RecordFields, tracer: Tracer): WireRecord {
-  const { key, value, headers, timestampMs } = checkRecord(data, fields, tracer);
+export function toRecord({ key, value, headers, timestampMs }: CheckedRecord): WireRecord {
   return { key: copy(key), value: copy(value), headers, timestampMs: BigInt(timestampMs), offset: 0n };
 }
 
 /** Builds a message for `Send`. */
-export function toMessage(body: Data, fields: MessageFields, tracer: Tracer): queues.OutgoingMessage {
+export function toMessage(
+  body: Data,
+  fields: MessageFields,
+  tracer: Tracer,
+  context?: readonly Header[],
+): queues.OutgoingMessage {
   const delayMs = integer("delayMs", fields.delayMs, 0, Number.MAX_SAFE_INTEGER);
   return {
     body: Buffer.from(checkData("body", body)),
     key: toBytes("key", fields.key),
-    headers: toHeaders(fields, tracer),
+    headers: toHeaders(fields, tracer, context),
     delayMs: delayMs === undefined ? undefined : BigInt(delayMs),
     ttlMs: BigInt(integer("ttlMs", fields.ttlMs ?? 0, 0, Number.MAX_SAFE_INTEGER)),
     priority: integer("priority", fields.priority ?? 0, 0, 255),
@@ -144,8 +165,9 @@ export function traceparentOf(headers: Header[]): string | undefined {
   return headers.find(isTraceparent)?.value?.toString();
 }
 
-export function positionOf({ topic, partition, position }: DeliveredRecord): messages.PartitionOffset {
-  return { topic, partition, offset: position };
+/** Returns the W3C headers, which an output inherits. */
+export function traceContextOf(headers: Header[]): Header[] {
+  return headers.filter(({ key }) => TRACE_HEADERS.has(key));
 }
 
 export function describePlace({ topic, partition }: Place): string {
@@ -167,13 +189,8 @@ export function sizeOf(item: {
 }
 
 /** Removes and returns the first items that fit into one request, and at least one. */
-export function takeRequest<T>(
-  items: T[],
-  size: (item: T) => number,
-  maxItems = MAX_REQUEST_RECORDS,
-  usedBytes = 0,
-): T[] {
-  let bytes = usedBytes;
+export function takeRequest<T>(items: T[], size: (item: T) => number, maxItems = MAX_REQUEST_RECORDS): T[] {
+  let bytes = 0;
   const end = items.findIndex(
     (item, index) => ((bytes += size(item)) > MAX_REQUEST_BYTES && index > 0) || index === maxItems,
   );
@@ -184,11 +201,13 @@ function isTraceparent(header: Header): boolean {
   return header.key === "traceparent";
 }
 
-function toHeaders({ headers = [], traceparent }: Envelope, tracer: Tracer): Header[] {
+function toHeaders({ headers = [], traceparent }: Envelope, tracer: Tracer, context?: readonly Header[]): Header[] {
   const encoded = headers instanceof Array ? headers.map(toHeader) : toHeaderList(headers);
-  const context = traceparent ?? (encoded.some(isTraceparent) ? undefined : tracer?.());
-  if (!context) return encoded;
-  return [...encoded.filter((header) => !isTraceparent(header)), { key: "traceparent", value: Buffer.from(context) }];
+  if (context?.length && traceparent === undefined && !encoded.some(isTraceparent))
+    encoded.push(...context.filter(({ key }) => !encoded.some((header) => header.key === key)));
+  const parent = traceparent ?? (encoded.some(isTraceparent) ? undefined : tracer?.());
+  if (!parent) return encoded;
+  return [...encoded.filter((header) => !isTraceparent(header)), { key: "traceparent", value: Buffer.from(parent) }];
 }
 
 function toHeader(header: { key: unknown; value?: unknown }): Header {
@@ -198,7 +217,7 @@ function toHeader(header: { key: unknown; value?: unknown }): Header {
   return { key, value: toBytes("header value", value) };
 }
 
-function toHeaderList(headers: unknown): Header[] {
+export function toHeaderList(headers: unknown): Header[] {
   if (!isProperties(headers)) throw invalid("invalid headers: use an object, or an array of { key, value }");
   return Object.entries(headers).map(([key, value]) => ({ key, value: toBytes("header value", value) }));
 }

@@ -1,12 +1,20 @@
 import { existsSync, statSync } from "node:fs";
 import { read } from "./credentials.js";
-import { integer, invalid } from "./errors.js";
+import { integer, invalid, type TidemillError } from "./errors.js";
 import { checkOptions, type OptionNames } from "./options.js";
 
 /** Receives the library's warnings. `console` and the usual logging libraries fit. */
 export interface Logger {
   /** Reports a failure that the library continues after. */
   warn(message: string): void;
+}
+
+/** The span of one write. */
+export interface WriteSpan {
+  /** The span's context. A record gets these headers unless it has a `traceparent`. */
+  headers: Record<string, string>;
+  /** Called once with the write's result. */
+  end(error?: TidemillError): void;
 }
 
 /** The settings of a client. Each takes precedence over a mounted Secret and its variable. All files may change. */
@@ -31,6 +39,8 @@ export interface ConnectOptions {
   closeTimeoutMs?: number;
   /** Returns the current W3C trace context. It is called for each record that has no `traceparent`. */
   traceparent?: () => string | undefined;
+  /** Starts a span for each write to the named topic or queue. `tidemill/opentelemetry` has such a function. */
+  tracer?: (destination: string) => WriteSpan;
   /** Default: `console`. */
   logger?: Logger;
 }
@@ -46,6 +56,7 @@ const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
   deliveryTimeoutMs: true,
   closeTimeoutMs: true,
   traceparent: true,
+  tracer: true,
   logger: true,
 };
 
@@ -104,6 +115,7 @@ export function resolveSettings(
     deliveryTimeoutMs: integer("deliveryTimeoutMs", options.deliveryTimeoutMs ?? 120_000, 1, 2 ** 31 - 1),
     closeTimeoutMs: integer("closeTimeoutMs", options.closeTimeoutMs, 0, 2 ** 31 - 1),
     traceparent: options.traceparent,
+    tracer: options.tracer,
     logger: options.logger ?? console,
   };
 }

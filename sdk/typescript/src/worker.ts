@@ -3,6 +3,7 @@ import { describe, integer, isAbortOf, isInstance, streamEnded, TidemillError } 
 import { QueuesService, ReceiveStreamRequest, type ReceiveResponse } from "./gen/tidemill/v1/queues.js";
 import { Lease, LeaseHolder, Reject, RetryLater } from "./lease.js";
 import type { OptionNames } from "./options.js";
+import { awaitWrites } from "./pending-write.js";
 import { traced, type QueueMessage } from "./records.js";
 import { Reopener } from "./reopener.js";
 import { Scheduler } from "./scheduler.js";
@@ -13,7 +14,7 @@ import { Condition, isAborted, onAbort } from "./waiting.js";
 const DRAIN_MS = 500;
 
 /**
- * Handles one message, which is acknowledged when the handler returns or its promise resolves. If it throws, the
+ * Handles one message, which is acknowledged when the handler returns or its promises resolve. If it throws, the
  * message is delivered again after the queue's backoff, or after 100 ms to 30 seconds if the queue has none; see also
  * {@link RetryLater} and {@link Reject}. The signal is aborted if the lease is lost, because another worker may then
  * have the message, and at the time limit of `close`.
@@ -186,7 +187,8 @@ export class Worker {
     const { counters } = this.connection;
     if (lease.lost.aborted) return false;
     try {
-      await this.handler(lease.message, lease.lost);
+      const result = await this.handler(lease.message, lease.lost);
+      if (Array.isArray(result)) await awaitWrites(result);
     } catch (error) {
       freeHandler();
       if (isAbortOf(this.stop, error)) {

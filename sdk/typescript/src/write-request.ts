@@ -1,7 +1,9 @@
-import type { Limits } from "./connection.js";
+import { cancelled, type Limits } from "./connection.js";
 import type { Counters } from "./counters.js";
-import { TidemillError, withFields } from "./errors.js";
+import { closeLimit, TidemillError, withFields } from "./errors.js";
 import type { Error as ItemError, Publisher } from "./gen/tidemill/v1/common.js";
+import type { PendingWrite } from "./pending-write.js";
+import { onAbort } from "./waiting.js";
 
 const DOUBTFUL_CODES = new Set(["OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL"]);
 
@@ -30,21 +32,21 @@ export function withOutcome(error: TidemillError, inDoubt: boolean): TidemillErr
   return withFields(error, { outcome: inDoubt ? "unknown" : "not_written" });
 }
 
-/** A record or message that a lane has accepted. */
+/** A record or message that a lane has accepted, or a request outside the lanes. */
 export class Entry<Item, Result> {
   state: "waiting" | "in flight" | "sent" | "settled" = "waiting";
   inDoubt = false;
   /** Of its last attempt. */
   error: TidemillError | undefined;
-  forgetSignal: (() => void) | undefined;
+  private forgetSignal: (() => void) | undefined;
 
   constructor(
     readonly item: Item,
     readonly size: number,
     readonly expires: number,
     private readonly counters: Counters,
-    private readonly resolve: (result: Result) => void,
-    private readonly reject: (error: TidemillError) => void,
+    private readonly pending: Pick<PendingWrite<Result>, "resolve" | "reject">,
+    readonly records = 1,
   ) {}
 
   get isOpen(): boolean {
@@ -52,16 +54,30 @@ export class Entry<Item, Result> {
   }
 
   succeed(result: Result): void {
+    if (!this.isOpen) return;
     this.settle();
-    this.counters.published++;
-    this.resolve(result);
+    this.counters.published += this.records;
+    this.pending.resolve(result);
   }
 
   fail(error: TidemillError, inDoubt = this.inDoubt): void {
     if (!this.isOpen) return;
     this.settle();
-    this.counters.publishFailures++;
-    this.reject(withOutcome(error, inDoubt));
+    this.counters.publishFailures += this.records;
+    this.pending.reject(withOutcome(error, inDoubt));
+  }
+
+  /** Makes it fail when the signal is aborted. */
+  watch(signal: AbortSignal | undefined): void {
+    if (signal) this.forgetSignal = onAbort(signal, () => this.fail(cancelled(signal), this.state !== "waiting"));
+  }
+
+  /** Fails at the time limit of `close`, and returns whether it may have been written. */
+  abandon(otherError?: TidemillError): boolean {
+    const last = this.error ?? otherError;
+    const inDoubt = this.inDoubt || this.state === "in flight";
+    this.fail(closeLimit(last ? `the last error was: ${last.message}` : "the record was not confirmed"), inDoubt);
+    return inDoubt;
   }
 
   noteFailure(error: TidemillError): void {

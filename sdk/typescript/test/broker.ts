@@ -11,7 +11,6 @@ import { Condition } from "#internal/waiting";
 import { connect, type Client, type ConnectOptions } from "tidemill";
 import * as messages from "tidemill/v1/messages";
 import { QueuesService, type QueuesServer } from "tidemill/v1/queues";
-import { TransactionsService, type TransactionsServer } from "tidemill/v1/transactions";
 
 /** The part of a test's context that these helpers need. */
 export interface Scope {
@@ -42,7 +41,7 @@ export const confirm: messages.MessagesServer["publishBatch"] = ({ request }, re
 /** Starts a server on loopback, and returns its port. Publishing and committing succeed unless `methods` says otherwise. */
 export async function serve(
   t: Scope,
-  methods: Partial<messages.MessagesServer> & Partial<QueuesServer> & Partial<TransactionsServer> = {},
+  methods: Partial<messages.MessagesServer> & Partial<QueuesServer> = {},
   { port = 0, credentials = grpc.ServerCredentials.createInsecure() } = {},
 ): Promise<{ port: number; stop: () => void }> {
   const server = new grpc.Server();
@@ -52,7 +51,7 @@ export async function serve(
     publishBatch: confirm,
   };
   const all = { ...defaults, ...methods } as grpc.UntypedServiceImplementation;
-  for (const service of [messages.MessagesService, QueuesService, TransactionsService]) server.addService(service, all);
+  for (const service of [messages.MessagesService, QueuesService]) server.addService(service, all);
   const stop = (): void => server.forceShutdown();
   t.after(stop);
   return { port: await promisify(server.bindAsync.bind(server))(`127.0.0.1:${port}`, credentials), stop };

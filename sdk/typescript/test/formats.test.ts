@@ -67,7 +67,7 @@ test("records are encoded as the generated code encodes them", () => {
   ];
   const encoder = new RecordEncoder();
   const encoded = records.map(([value, fields]) => encoder.encode(checkRecord(value, fields, undefined)));
-  const expected = records.map(([value, fields]) => toRecord(value, fields, undefined));
+  const expected = records.map(([value, fields]) => toRecord(checkRecord(value, fields, undefined)));
   for (const step of [1, 2]) {
     const chosen = (_: unknown, index: number): boolean => index % step === 0;
     const bytes = Buffer.from(RecordList.encode({ records: expected.filter(chosen) }).finish());

@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises";
 import { Metadata, status } from "@grpc/grpc-js";
 import { fallbackDelayMs } from "#internal/lease";
 import { Pauses } from "#internal/pauses";
-import { takeRequest, toRecord } from "#internal/records";
+import { checkRecord, takeRequest } from "#internal/records";
 import { Room } from "#internal/room";
 import { resolveSettings } from "#internal/settings";
 import { errorText } from "#internal/text";
@@ -75,7 +75,8 @@ test("a request has less than 1 MiB and 10,000 records, but at least one", () =>
 });
 
 test("a record's own trace context takes precedence over the client's", () => {
-  const contexts = (fields: object) => toRecord("", fields, () => "client").headers.map(({ value }) => String(value));
+  const contexts = (fields: object) =>
+    checkRecord("", fields, () => "client").headers.map(({ value }) => String(value));
   assert.deepEqual(contexts({}), ["client"]);
   assert.deepEqual(contexts({ headers: { traceparent: "header" } }), ["header"]);
   assert.deepEqual(contexts({ headers: { traceparent: "header" }, traceparent: "own" }), ["own"]);

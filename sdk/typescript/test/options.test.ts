@@ -17,6 +17,7 @@ function untyped<Parameter>(value: unknown): Parameter {
 /** Each method that returns a promise, and one of the options that it allows. */
 const METHODS: [name: string, allowed: string, call: (client: Client, options: unknown) => Promise<unknown>][] = [
   ["publish", "timestampMs", (client, options) => client.publish("t", "v", untyped(options))],
+  ["publishAtomic", "partition", (client, options) => client.publishAtomic("t", [{ value: "v" }], untyped(options))],
   ["send", "delayMs", (client, options) => client.send("q", "v", untyped(options))],
   ["waitForRoom", "queue", (client, options) => client.waitForRoom(untyped(options))],
   ["consume", "onError", (client, options) => client.consume("t", untyped(options), handler)],
@@ -49,12 +50,15 @@ test("connect, read and startCluster refuse an unknown option", LIMITED, async (
 
 test("an option of another method is refused", LIMITED, async (t) => {
   const { client } = await openServer(t, {});
-  const transforming = { group, transactionalId: "x", concurrency: 2 };
+  const transforming = { group, atMostOnce: true };
   const calls: [Promise<unknown>, RegExp][] = [
-    [client.publish("t", "v", untyped({ delayMs: 1 })), /"delayMs" of publish: use headers, key, .* or traceparent/],
+    [
+      client.publish("t", "v", untyped({ delayMs: 1 })),
+      /"delayMs" of publish: use headers, idempotencyKey, key, .* or traceparent/,
+    ],
     [client.send("q", "v", untyped({ partition: 0 })), /"partition" of send/],
     [client.consume("t", { group, batchSize: 10 }, handler), /"batchSize" of consume:/],
-    [client.transform("t", transforming, handler), /"concurrency" of transform/],
+    [client.transform("t", transforming, handler), /"atMostOnce" of transform/],
     [client.createTopic("t", untyped({ fifo: true })), /"fifo" of createTopic/],
   ];
   await Promise.all(calls.map(([call, message]) => assert.rejects(call, refused(message))));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
-import { LIMITED, refusal } from "./broker.js";
+import { LIMITED, Log, refusal } from "./broker.js";
 import { assigned, delivery, openSessions } from "./session.js";
 import { storedBatch } from "./stored-batch.js";
 
@@ -46,4 +46,33 @@ test("closing an iterator or its client cancels the stream", LIMITED, async (t) 
   assert.partialDeepStrictEqual((await record).value, { offset: 0n, value: null });
   await Promise.all([client.close(), second.cancelled]);
   assert.equal((await suspended.next()).done, true);
+});
+
+test("a read to the end fails if it is stopped, stalls or loses its topic", LIMITED, async (t) => {
+  const { client, sessions } = await openSessions(t);
+  const [limits, real] = [new Log<() => void>(), setTimeout];
+  t.mock.method(
+    globalThis,
+    "setTimeout",
+    (run: () => void, ms: number) => (ms === 90_000 && limits.add(run), real(run, ms)),
+  );
+  const [stop, unreadable] = [new AbortController(), new Log<unknown>()];
+  const partitions = [{ ...assigned(0)[0], end: 2n }];
+
+  const stalled = client.read("t", { untilEnd: true, onUnreadable: unreadable.add }).next();
+  (await sessions.at(0)).send({ assigned: partitions, failures: [{ error: { message: "a transaction is open" } }] });
+  await unreadable.at(0);
+  (await limits.at(0))();
+  await assert.rejects(stalled, { code: "DEADLINE_EXCEEDED", message: /a transaction is open/ });
+
+  const stopped = client.read("t", { untilEnd: true, signal: stop.signal });
+  const first = stopped.next();
+  (await sessions.at(1)).send({ assigned: partitions, deliveries: [delivery(0, 0, 2)] });
+  await first;
+  stop.abort();
+  await assert.rejects(stopped.next(), { code: "CANCELLED" });
+
+  const deleted = client.read("t", { untilEnd: true }).next();
+  (await sessions.at(2)).send({ assigned: partitions, lost: [1n] });
+  await assert.rejects(deleted, { code: "UNKNOWN_TOPIC" });
 });

@@ -7,7 +7,13 @@ import { latch, Log, openServer, type Scope } from "./broker.js";
 type Response = NonNullable<Parameters<typeof ConsumeStreamResponse.create>[0]>;
 
 /** The first response of a stream on which handlers may start. */
-export const CONFIRMED = { resumable: true, givesUp: true, resumeToken: Buffer.from("token"), confirmed: true };
+export const CONFIRMED = {
+  resumable: true,
+  givesUp: true,
+  supportsModes: true,
+  resumeToken: Buffer.from("token"),
+  confirmed: true,
+};
 
 /** Returns assignments of topic `t`, whose ids are their partitions plus 1. */
 export function assigned(...partitions: number[]): NonNullable<Response["assigned"]> {

@@ -2,10 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { TidemillError } from "tidemill";
-import { ConsumeResponse } from "tidemill/v1/messages";
 import { Queue, ReceiveResponse, type ReleaseRequest } from "tidemill/v1/queues";
-import { NextTransaction } from "tidemill/v1/transactions";
-import { LIMITED, Log, open, openServer, serve, type Scope } from "./broker.js";
+import { LIMITED, Log, open, openServer, serve } from "./broker.js";
 import { assigned, delivery, openSessions } from "./session.js";
 
 const group = "g";
@@ -68,21 +66,6 @@ function queue(count: number, releases: Log<ReleaseRequest>): Parameters<typeof 
   };
 }
 
-async function openTransactions(t: Scope, count: number) {
-  const commits = new Log<Buffer>();
-  const records = Array.from({ length: count }, (_, index) => ({ topic: "t", offset: BigInt(index) }));
-  const next = NextTransaction.create({ transaction: {} });
-  const opened = await openServer(t, {
-    initTransactions: (_, respond) => respond(null, next),
-    consume: (stream) => stream.write(ConsumeResponse.create({ records, token: Buffer.from("token") })),
-    commitTransaction({ request }, respond) {
-      commits.add(request.token);
-      respond(null, next);
-    },
-  });
-  return { ...opened, commits };
-}
-
 test("whatever a consumer's handler throws is a failure of its record", LIMITED, async (t) => {
   const errors: string[] = [];
   const { client, sessions } = await openSessions(t, {
@@ -99,11 +82,13 @@ test("whatever a consumer's handler throws is a failure of its record", LIMITED,
 });
 
 test("whatever a transformation throws is a failure of its record", LIMITED, async (t) => {
-  const { client, commits } = await openTransactions(t, THROWN.length + 1);
+  const { client, sessions } = await openSessions(t);
   const seen: unknown[] = [];
   const onError = (error: unknown): "skip" => (seen.push(error), "skip");
   void client.transform("t", { group, transactionalId: "x", onError }, throwing(THROWN));
-  await commits.at(0);
+  const session = await sessions.at(0);
+  session.start({ assigned: assigned(0), deliveries: [delivery(0, 0, THROWN.length + 1)] });
+  await session.update(0, { processed: BigInt(THROWN.length + 1) });
   assert.ok(THROWN.every((thrown, index) => thrown === seen[index]));
   assert.equal(client.counters().handlerFailures, THROWN.length);
 });
@@ -139,14 +124,6 @@ test("the abort of a consumer's own signal is no failure", LIMITED, async (t) =>
   session.start({ assigned: assigned(0), deliveries: [delivery(0, 0, 1)] });
   await consuming;
   assert.deepEqual([session.updates.items, client.counters().handlerFailures], [[], 0]);
-});
-
-test("the abort of a transformation's own signal is no failure", LIMITED, async (t) => {
-  const { client, commits } = await openTransactions(t, 1);
-  const stop = new AbortController();
-  const options = { group, transactionalId: "x", signal: stop.signal, onError: (): "skip" => "skip" };
-  await client.transform("t", options, abortedBy(stop));
-  assert.deepEqual([commits.items, client.counters().handlerFailures], [[], 0]);
 });
 
 test("the abort of a worker's own signal returns the message uncounted", LIMITED, async (t) => {
