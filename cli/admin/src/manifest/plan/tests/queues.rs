@@ -40,7 +40,7 @@ fn each_wrong_combination_is_reported_once() {
 fn a_retention_of_its_own_ends_the_wait_for_a_queue() {
     let with = |spec: Value| [topic("data/jobs", spec), queue("jobs", json!({}))];
     check(&with(json!({})), &with(json!({"retention": {"time": "30d"}})), &[RecordsDeleted, Advice]);
-    check(&with(json!({})), &with(json!({"retention": {"time": "Unlimited"}})), &[Updated]);
+    check(&with(json!({})), &with(json!({"retention": {"time": "Unlimited"}})), &[]);
 }
 
 #[test]
