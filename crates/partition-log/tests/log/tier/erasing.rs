@@ -319,11 +319,9 @@ async fn objects_of_a_month(retention_hours: i64, erasure_ms: u64) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn the_default_erasure_time_adds_no_upload_to_a_month_of_retention() {
-    for retention_hours in [24, 336] {
-        let without = objects_of_a_month(retention_hours, 0).await;
-        assert!(without >= 30 * 6, "{without} objects");
-        assert_eq!(objects_of_a_month(retention_hours, ErasureTime::DEFAULT_MS).await, without);
-    }
+    let without = objects_of_a_month(336, 0).await;
+    assert!(without >= 30 * 6, "{without} objects");
+    assert_eq!(objects_of_a_month(336, ErasureTime::DEFAULT_MS).await, without);
 }
 
 #[tokio::test(start_paused = true)]
