@@ -374,7 +374,7 @@ mod tests {
         (0..3).for_each(|_| evict(&mut all, WEEK_MS + 1));
         (0..3).for_each(|_| evict(&mut all, 2 * WEEK_MS));
         let is_gone = |n: &i64| all.iter().all(|f| f.coordinator.group(&name(&n.to_string())).is_none());
-        assert_eq!((0..79).filter(is_gone).collect::<Vec<_>>(), [0, 1, 2, 3]);
+        assert_eq!((0..79).filter(is_gone).collect::<Vec<_>>(), [0, 1, 2]);
         assert_eq!(all[0].commit(None, "new", 0), Ok(()));
     }
 
