@@ -123,7 +123,8 @@ impl<'a> Copier<'a> {
         // Before the takeover, so that a mistyped topic does not stop a running copy.
         let sources = partitions(client, &args.source).await?;
         partitions(client, &args.target).await?;
-        let ends = if args.until_end { Some(current_ends(client, sources).await?) } else { None };
+        let ends =
+            if args.until_end { Some(current_ends(client, &args.group, sources).await?) } else { None };
         let group = GroupConsumerConfig {
             client: format!("tidemill copy {}", std::process::id()),
             ..GroupConsumerConfig::new(&args.group, [&args.source])

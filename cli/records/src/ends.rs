@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use tidemill_cli_common::{error::CliError, partitions::offsets};
+use tidemill_cli_common::{connect::lookup_failed, error::CliError, partitions::offsets};
 use tidemill_client::{At, Client, ConsumedBatch, ErrorCode, Event, TopicPartition};
 
 use crate::stable_ends::stable_ends;
@@ -19,14 +19,28 @@ pub(crate) fn refuse_recreated(event: &Event) -> Result<(), CliError> {
     }
 }
 
-/// Where each of the partitions ends now, if it has records.
+/// Where each of the partitions ends now, if it has records or the group has missed its last ones.
 pub(crate) async fn current_ends(
     client: &Client,
+    group: &str,
     partitions: Vec<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, CliError> {
     // The ends come first, so that records which are appended meanwhile cannot put a start after its end.
     let ends = stable_ends(client, &partitions).await?;
-    let starts = offsets(client, &partitions, At::Earliest).await?;
+    let mut starts = offsets(client, &partitions, At::Earliest).await?;
+    // Only for an emptied partition does the group's offset decide whether it has anything to meet.
+    let emptied: Vec<usize> =
+        (0..ends.len()).filter(|i| starts[*i] == ends[*i] && ends[*i] > Some(0)).collect();
+    if !emptied.is_empty() {
+        let asked: Vec<TopicPartition> = emptied.iter().map(|i| partitions[*i].clone()).collect();
+        let committed = match client.groups().committed(group, &asked).await {
+            Err(e) if e.code == Some(ErrorCode::UnknownGroup) => Vec::new(),
+            found => found.map_err(|e| lookup_failed(&e, "read:group"))?,
+        };
+        for (i, position) in emptied.into_iter().zip(committed) {
+            starts[i] = position.offset.or(starts[i]);
+        }
+    }
     let bounds = partitions.into_iter().zip(starts).zip(ends);
     Ok(bounds.filter(|((_, start), end)| start < end).filter_map(|((p, _), end)| Some((p, end?))).collect())
 }

@@ -235,7 +235,7 @@ impl Model for TransformModel {
                 state.open(ResumeKey::New(key + 1), None);
             }
             TransformStep::Start => {
-                state.streams[current].finished = Some(at(state.committed().unwrap_or(0), true))
+                state.streams[current].finished = Some(at(state.committed().unwrap_or(0), true));
             }
             TransformStep::Begin(n) => state.begin(n),
             TransformStep::Stage(n) => state.stage(n),

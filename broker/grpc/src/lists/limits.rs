@@ -28,7 +28,6 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Messages/CommitProgress", "pending", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Messages/ConsumeStream", "updates", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Messages/ConsumeStream", "updates.outputs", MAX_RECORDS),
-    ("/tidemill.v1.Messages/ConsumeStream", "updates.outputs.sources", MAX_RECORDS),
     ("/tidemill.v1.Messages/ConsumeStream", "updates.dead_letters", MAX_RECORDS),
     ("/tidemill.v1.Messages/ConsumeStream", "start.ends", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Queues/Send", "messages", MAX_QUEUE_MESSAGES),

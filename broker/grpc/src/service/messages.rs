@@ -20,7 +20,11 @@ use crate::{
 };
 
 /// The methods that write records.
-pub(crate) const PUBLISH: [&str; 2] = ["/tidemill.v1.Messages/Publish", "/tidemill.v1.Messages/PublishBatch"];
+pub(crate) const PUBLISH: [&str; 3] = [
+    "/tidemill.v1.Messages/Publish",
+    "/tidemill.v1.Messages/PublishBatch",
+    "/tidemill.v1.Messages/ConsumeStream",
+];
 /// The largest request of those, in bytes.
 pub(crate) const MAX_PUBLISH: usize = 16 << 20;
 

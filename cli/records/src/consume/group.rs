@@ -87,7 +87,7 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
         // A topic that is not there is told at once; a member of a group would wait for it.
         let parts = partitions(client, topic).await?;
         if args.until_end {
-            all_ends.extend(current_ends(client, parts).await?);
+            all_ends.extend(current_ends(client, group, parts).await?);
         }
     }
     let config = GroupConsumerConfig {

@@ -73,6 +73,7 @@ impl GroupConfigs {
             let permit = Box::pin(self.permit_first_reader(ctx, name, config)).await?;
             self.catalog.mark_trimmed(name, old_options, config, permit);
             self.catalog.mark_newest(name, old_options, config);
+            crate::metadata::retention_floors::set_queue_floor(config, self.node.config().retention_ms);
             self.catalog.mark_route(ctx, name, old, config);
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config);
             Ok(affects_messages)

@@ -18,7 +18,7 @@ use crate::{
     api::Isolation,
     deadline::Deadline,
     error::RequestError,
-    metadata::is_awaited,
+    metadata::{is_awaited, retention_floors::queue_floor_ms},
     queues::{calls::requests::Needed, records::signed},
 };
 
@@ -52,7 +52,8 @@ impl QueueProgress for Sends {
             self.metadata.refresh_metadata(ctx).await.map_err(|error| error.to_string())?;
             let queues =
                 self.unsettled(ctx, id, Cause::Retention).await.map_err(|error| error.to_string())?;
-            Ok(queues.iter().map(Unsettled::first).min())
+            let protected = self.first_above_floor(id).await.map_err(|error| error.to_string())?;
+            Ok(queues.iter().map(Unsettled::first).chain(protected).min())
         })
     }
 }
@@ -80,6 +81,23 @@ impl Sends {
             all.push(Unsettled { queue, runs, from: signed(from) });
         }
         Ok(all)
+    }
+
+    /// The first record that a protected queue keeps, settled or not, because the brokers' default retention was lowered.
+    async fn first_above_floor(&self, id: PartitionId) -> Result<Option<Offset>, FetchError> {
+        let Some(topic) = self.metadata.live_topic_name(id.topic) else { return Ok(None) };
+        let readers = self.metadata.readers(&topic).unwrap_or_default();
+        let protectors = readers.records().filter(|queue| !crate::metadata::is_read_only(queue, &topic));
+        let floor_ms = protectors.filter_map(|queue| queue_floor_ms(&queue.config)).max();
+        let Some(floor_ms) = floor_ms.filter(|ms| *ms > self.node.config().retention_ms) else {
+            return Ok(None);
+        };
+        match (self.ownership.owned().log(id), self.ownership.logs().meta.confirmed_time_ms()) {
+            (Some(log), Some(passed_ms)) => {
+                window::appended_after(&log, passed_ms.saturating_sub_unsigned(floor_ms)).await.map(Some)
+            }
+            _ => Ok(Some(Offset(0))),
+        }
     }
 
     /// The first record that is kept for a group which has read up to `committed`.

@@ -118,7 +118,6 @@ async fn t12_a_resumed_stream_restarts_where_outputs_were_lost_and_fences_the_ea
     let mut s = Session::open(&t.brokers[1], transforming(after(&old, 7))).await;
     s.until(|s| s.seen.confirmed).await;
     s.report(vec![copies(id, 7..9)]);
-    old.report(vec![copies(id, 4..7)]);
     s.until(|s| s.seen.assigned.iter().any(|a| a.partition == 0) && s.records().len() >= 6).await;
     assert_eq!(s.seen.lost, [id]);
     assert_eq!(latest(&s).offset, 4);
@@ -152,5 +151,14 @@ async fn an_update_that_no_input_is_to_blame_for_ends_the_stream_after_the_earli
         s.until(|s| s.records().len() == 8).await;
     }
     assert_eq!(values(b, OUT).await, [0, 1]);
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_outputs_of_one_input_can_be_as_large_as_a_publish() {
+    let (t, mut s, id) = start(&[], first()).await;
+    let records = (0..6).map(|n| record(n.to_string(), vec![0; 900_000])).collect();
+    s.report(vec![v1::PartitionUpdate { outputs: outputs(OUT, records, vec![0; 6]), ..processed(id, 1) }]);
+    assert_eq!(s.close().await.committed_outputs, 6);
     t.stop().await;
 }

@@ -45,7 +45,7 @@ async fn stored_batches_hold_no_markers_and_only_committed_records_by_default() 
     let second = publish_in(b, &abort(b, &first).await.unwrap(), TOPIC, numbered(0..100)).await.unwrap();
     let third = commit_with(c, &second, &[]).await.unwrap();
     assert_numbered(&receive(&mut consume(a, alone()).await, 100).await.0, 0..100);
-    publish_in(a, &third, TOPIC, numbered(200..300)).await.unwrap();
+    abort(a, &publish_in(a, &third, TOPIC, numbered(200..300)).await.unwrap()).await.unwrap();
 
     for (isolation, count) in [(v1::Isolation::ReadCommitted, 100), (v1::Isolation::ReadUncommitted, 300)] {
         let request = v1::ConsumeRequest { isolation: isolation.into(), ..alone() };

@@ -62,7 +62,12 @@ impl StreamTask {
         };
         match tokio::time::timeout(PROBE_TIMEOUT, is_taken).await {
             Ok(None) => End::Disconnected,
-            Ok(Some(_)) | Err(_) => End::Closed,
+            Ok(demand @ Some(_)) => {
+                // A transform has a last response.
+                self.demand = demand;
+                End::Closed
+            }
+            Err(_) => End::Closed,
         }
     }
 
