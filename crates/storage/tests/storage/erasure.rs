@@ -231,6 +231,7 @@ fn the_default_begins_with_its_first_start_and_restarts_do_not_delay_it() {
         assert!(world.stored().contains(&1));
         world.bench.clock.advance(wait / 2);
     }
-    world.pass(30);
+    // The files of the old segments stay as spares for ten minutes.
+    world.pass(700);
     assert_eq!(world.stored(), world.live.keys().copied().collect());
 }
