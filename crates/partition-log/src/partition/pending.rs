@@ -26,7 +26,7 @@ pub struct Reservation {
     pub(super) allows_new: bool,
     /// The write may use the headroom of full disks.
     pub(super) is_essential: bool,
-    /// Another topic has accepted its records, so this one's `max.message.bytes` does not apply.
+    /// Its records were accepted before, usually by another topic, so this one's `max.message.bytes` does not apply.
     pub(super) is_move: bool,
 }
 
@@ -35,6 +35,12 @@ impl Reservation {
     #[must_use]
     pub fn only_for_duplicates(self) -> Self {
         Self { allows_new: false, ..self }
+    }
+
+    /// Lifts the topic's `max.message.bytes`, for records that were within it before a broker added its headers.
+    #[must_use]
+    pub fn without_size_limit(self) -> Self {
+        Self { is_move: true, ..self }
     }
 }
 

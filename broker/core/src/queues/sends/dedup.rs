@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_fifo::{Lanes, Place};
-use tidemill_partition_log::{PartitionLog, ProduceError};
+use tidemill_partition_log::{PartitionLog, ProduceError, ProduceOutcome};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits, Provenance};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
@@ -336,7 +336,7 @@ impl Appender {
             self.sends.writes.prepare_own_batches(topic, &mut batches)?;
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
             let started = std::time::Instant::now();
-            let written = match self.log.produce(batches).await {
+            let written = match append(&self.log, batches).await {
                 Ok(written) => written,
                 Err(e) => {
                     let error = self.sends.writes.append_error(topic, id, &e);
@@ -363,6 +363,12 @@ impl Appender {
             .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))
             .collect())
     }
+}
+
+/// The sender has checked the size of each record. Its key must not make the log refuse it, and its neighbours with it.
+async fn append(log: &Arc<PartitionLog>, batches: Vec<Batch>) -> Result<ProduceOutcome, ProduceError> {
+    let room = log.reserve(batches.iter().map(|batch| batch.bytes.len()).sum()).await?;
+    log.submit(batches, room.without_size_limit()).await
 }
 
 /// Encodes records as batches of at most `max_batch` bytes. Only a single record can exceed that, by its key.
