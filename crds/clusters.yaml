@@ -481,7 +481,7 @@ spec:
               erasureTime:
                 description: >-
                   Time within which deleted records are erased from bookies and bucket, such as
-                  7d.
+                  7d. The default is 30d.
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
@@ -2030,9 +2030,9 @@ spec:
                     minimum: 1
                     type: integer
                   deletionProtection:
-                    description: >-
-                      If true, each Topic has deletion protection unless it sets `deletionProtection`
-                      to false.
+                    description: |-
+                      If true, each Topic has deletion protection unless it sets `deletionProtection` to false. Removing this default, or setting
+                      it to false, lifts no protection.
                     type: boolean
                   retentionBytes:
                     description: Maximum size of each partition, such as 10Gi.

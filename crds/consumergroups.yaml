@@ -161,6 +161,12 @@ spec:
                 x-kubernetes-validations:
                 - message: "clusterRef is immutable: create a new ConsumerGroup instead"
                   rule: self == oldSelf
+              consumption:
+                description: Whether the members of a group, or the workers of a queue, get records.
+                enum:
+                - Active
+                - Paused
+                type: string
               deletionPolicy:
                 default: Retain
                 description: |-
@@ -173,7 +179,8 @@ spec:
               deletionProtection:
                 description: |-
                   If true, the queue and its topics refuse their deletion, a purge and every change that removes messages sooner, through any
-                  protocol. Deleting this object then keeps the queue. For the modes Queue and FifoQueue only.
+                  protocol. Deleting this object then keeps the queue. Only false lifts the protection, and leaving the field out does not.
+                  For the modes Queue and FifoQueue only.
                 type: boolean
               delivery:
                 description: Lease and dead-letter settings, for the modes Queue and FifoQueue only.
@@ -447,7 +454,9 @@ spec:
                 - message: must be a duration from 1ms to 999999999d
                   rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 86399999913600000.0)"
               paused:
-                description: If true, the operator stops reconciling this ConsumerGroup.
+                description: >-
+                  If true, the operator stops reconciling this ConsumerGroup. To pause its
+                  consumers, set `consumption` instead.
                 type: boolean
               reset:
                 description: Resets the committed offsets, once for each new `id`.
@@ -462,8 +471,8 @@ spec:
                   requireEmpty:
                     default: true
                     description: >-
-                      If true, the reset waits until the group has no members. If false, the members
-                      are removed first and rejoin automatically.
+                      If true, the reset waits until the group is paused or has no members. If false,
+                      the members are removed first and rejoin automatically.
                     type: boolean
                   to:
                     description: "New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z."
@@ -685,8 +694,8 @@ spec:
                 type: integer
               state:
                 description: |-
-                  State of a stream group: Empty (no members), Rebalancing or Stable. State of a queue: Empty (no messages), Active (workers
-                  process messages), Waiting (it has messages that no worker processes) or Paused.
+                  State of a stream group: Empty (no members), Rebalancing, Stable or Paused. State of a queue: Empty (no messages), Active
+                  (workers process messages), Waiting (it has messages that no worker processes) or Paused.
                 type: string
             type: object
         required:

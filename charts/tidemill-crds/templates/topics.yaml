@@ -232,7 +232,8 @@ spec:
               deletionProtection:
                 description: |-
                   If true, the topic refuses its deletion, a truncation, a mirror's resync and every change that deletes records sooner, through
-                  any protocol. Deleting this object then keeps the topic. Defaults to the Cluster's `topicDefaults`, or else to false.
+                  any protocol. Deleting this object then keeps the topic. Only false lifts the protection. Without this field, the topic keeps
+                  the protection that it has, or gets it from the Cluster's `topicDefaults`.
                 type: boolean
               keylessRouting:
                 description: Where records without a key go.

@@ -77,7 +77,7 @@ It lists every type in the quorum's commands, responses, events and snapshots. [
 It lists every type in the [records of `__consumer_offsets`](../../../../docs/formats/offsets.md). A key is a version byte, 1, followed by a [`Key`](#key). A value is
 a version byte, 1, followed by the [`Value`](#value) variant that belongs to its key.
 ",
-        sources: &["crates/group/src/log/mod.rs", "crates/group/src/model.rs", "crates/group/src/notes.rs", "crates/group/src/classic/model.rs", "crates/types/src"],
+        sources: &["crates/group/src/log/mod.rs", "crates/group/src/model.rs", "crates/group/src/notes.rs", "crates/group/src/history.rs", "crates/group/src/classic/model.rs", "crates/types/src"],
         roots: &["Key", "Value"],
     },
 ];
