@@ -291,6 +291,12 @@ impl RequestError {
             || self.has_subcode(Subcode::QUEUE_FULL)
             || self.is_over_limit()
             || self.is_read_only()
+            || self.is_outdated()
+    }
+
+    /// Whether a write was refused because its topic has grown. Its owner has looked for a duplicate first.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.has_subcode(Subcode::TOPIC_GROWN)
     }
 
     /// Batch number `index` of a request is malformed.

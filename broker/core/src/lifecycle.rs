@@ -206,6 +206,7 @@ impl Lifecycle {
             "retention floors",
             crate::metadata::retention_floors::run(broker.metadata().clone()),
         );
+        self.tasks.spawn_until_stop("growth marks", crate::ownership::marks::run(broker.ownership().clone()));
         self.tasks.spawn_until_stop("cleanup", crate::cleanup::run(broker.clone()));
         self.tasks.spawn_until_stop("availability", availability::run(broker.availability().clone()));
         let (health, key) = (self.tasks.health().clone(), self.key("network"));

@@ -9,8 +9,9 @@ use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 use crate::{
     access::RequestContext,
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OutcomeQuery, OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview,
+        OffsetQuery, OutcomeQuery, OwnerStatus, PartitionRef, PassedMarks, ResetRequest, ResetResult,
+        SubscribeRequest, Truncated,
     },
     error::RequestError,
 };
@@ -136,6 +137,7 @@ pub trait Peers: Send + Sync + 'static {
         topic: &'a str,
         partition: PartitionId,
         batches: Bytes,
+        routed_over: u32,
     ) -> Forwarded<'a, ProduceOutcome>;
 
     /// [`Writes::producer_outcome`](crate::Writes::producer_outcome) on another broker.
@@ -170,6 +172,14 @@ pub trait Peers: Send + Sync + 'static {
         address: &'a str,
         requests: BoxStream<'static, SubscribeRequest>,
     ) -> Forwarded<'a, BoxStream<'static, Result<Assignment, RequestError>>>;
+
+    /// [`Groups::check_marks`](crate::Groups::check_marks) on another broker.
+    fn check_marks<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: CheckMarks,
+    ) -> Forwarded<'a, PassedMarks>;
 
     /// [`Groups::leave_group`](crate::Groups::leave_group) on another broker.
     fn leave_group<'a>(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{TopicId, Version};
+use crate::{TopicId, Version, growth::Growths};
 
 /// Identifies the owner of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,8 +29,9 @@ pub struct Tombstone {
     pub former: Option<Claim>,
 }
 
-/// Claim and tombstone of a topic. A topic without either has no such record, or an empty one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+// Its bytes are written by hand: `control_encoding.rs`.
+/// Claim, tombstone and growths of a topic. A topic without any has no such record, or an empty one.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicControl {
     /// The topic.
     pub topic: TopicId,
@@ -40,6 +41,8 @@ pub struct TopicControl {
     pub claim: Option<Claim>,
     /// Set if the topic is deleted but not yet purged.
     pub tombstone: Option<Tombstone>,
+    /// How it has gained partitions, from feature level 20.
+    pub growths: Growths,
 }
 
 /// The operator that holds the epoch.

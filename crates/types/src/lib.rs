@@ -6,6 +6,7 @@
 pub mod block;
 pub mod claim;
 pub mod cleanup;
+mod control_encoding;
 pub mod digest;
 pub mod disk;
 pub mod entry;
@@ -20,6 +21,7 @@ pub mod generation;
 pub mod give_up;
 pub mod group;
 mod group_encoding;
+pub mod growth;
 mod handler;
 pub mod health;
 pub mod hold;

@@ -37,6 +37,7 @@ impl Subcode<'static> {
         Self::DELETION_PROTECTED,
         Self::CONNECTION_RENEWED,
         Self::AMBIGUOUS_USER,
+        Self::TOPIC_GROWN,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -84,6 +85,8 @@ impl Subcode<'static> {
     pub const CONNECTION_RENEWED: Self = Self("CONNECTION_RENEWED");
     /// With `PERMISSION_DENIED`: a token's groups belong to several users, and the client has named none of them.
     pub const AMBIGUOUS_USER: Self = Self("AMBIGUOUS_USER");
+    /// With `WRONG_STATE`: a write was routed over fewer partitions than its topic has now.
+    pub const TOPIC_GROWN: Self = Self("TOPIC_GROWN");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

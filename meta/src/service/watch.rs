@@ -181,7 +181,9 @@ fn controls(state: &State, send: SendPiece<'_>) -> Result<(), Over> {
     let out = |piece: &Vec<TopicControl>| send(Event::Controls(codec::encode_controls(piece)?.into()), true);
     for c in state.topic_controls() {
         let claims = c.claim.iter().chain(c.tombstone.iter().filter_map(|t| t.former.as_ref()));
-        bytes += 32 + claims.map(|c| c.uid.len() + c.owner.len()).sum::<usize>();
+        bytes += 32 + 16 * (c.growths.0.len() + c.growths.mark_count());
+        bytes += c.growths.0.iter().flat_map(|g| &g.lifted).map(|group| group.as_str().len()).sum::<usize>();
+        bytes += claims.map(|c| c.uid.len() + c.owner.len()).sum::<usize>();
         piece.push(c.clone());
         if bytes >= SNAPSHOT_PIECE {
             out(&piece)?;

@@ -69,6 +69,7 @@ impl Admin {
             },
             partitions: table.partitions_of(topic.id).map(|p| partition_info(p, table)).collect(),
             deleted: table.is_tombstone(topic.id),
+            growths: table.topic_control(topic.id).map(|c| c.growths.clone()).unwrap_or_default(),
         }
     }
 }

@@ -20,6 +20,8 @@ pub struct TopicInfo {
     pub partitions: Vec<PartitionInfo>,
     /// It was deleted and is not purged yet.
     pub deleted: bool,
+    /// How it has gained partitions.
+    pub growths: tidemill_types::growth::Growths,
 }
 
 /// A partition and its owner.

@@ -82,6 +82,8 @@ pub struct FetchedPartition {
     pub gap: Option<Gap>,
     /// The offsets of the redriven messages that the owner has hidden, in order.
     pub redriven: Vec<Range<Offset>>,
+    /// If the topic has marks, its partition count after its latest growth. Otherwise 0.
+    pub grown_to: u32,
 }
 
 /// A request on a fetch stream.

@@ -220,3 +220,25 @@ pub struct GroupSpec {
     /// Timeouts, retention and the last reset keep their values where this leaves them unset.
     pub config: GroupConfig,
 }
+
+/// Asks which growths of a topic a group has passed.
+#[derive(Clone, Debug)]
+pub struct CheckMarks {
+    /// The group.
+    pub group: GroupName,
+    /// The topic's name.
+    pub topic: String,
+    /// If set, a re-created topic of the same name does not match.
+    pub topic_id: Option<TopicId>,
+    /// The caller's partitions, each with the offset before which it has finished all records.
+    pub reached: Vec<(u32, tidemill_types::Offset)>,
+}
+
+/// The highest partition counts whose growths no longer hold a group back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PassedMarks {
+    /// By its committed offsets and the reports of its members.
+    pub passed: u32,
+    /// By its committed offsets alone.
+    pub committed: u32,
+}

@@ -74,6 +74,8 @@ pub struct ProduceRequest {
     pub payload: Payload,
     /// Whether an idempotent producer that has expired may continue its sequence.
     pub expired_producer: ExpiredProducer,
+    /// The number of partitions over which its records were routed by key, or 0.
+    pub routed_over: u32,
 }
 
 /// A durable write.
@@ -104,6 +106,8 @@ pub struct ProduceFrame {
     pub epoch: Epoch,
     /// One or more encoded record batches.
     pub batches: Bytes,
+    /// The number of partitions over which its records were routed by key, or 0.
+    pub routed_over: u32,
 }
 
 /// A response on a produce stream.

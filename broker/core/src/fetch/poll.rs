@@ -193,7 +193,7 @@ impl Reads {
         };
         let mut items = open(request.partitions);
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
-        let (partitions, room): (Vec<FetchedPartition>, Room) = loop {
+        let (mut partitions, room): (Vec<FetchedPartition>, Room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
             let mut room = Room::new(max_bytes, workspace, responses.empty(holder));
             let mut filled = Items { all: items, session: None, rotation };
@@ -219,6 +219,7 @@ impl Reads {
             items = open(requests);
             inflate_limit = Limits::DEFAULT.inflated;
         };
+        self.metadata.note_growths(&mut partitions);
         if for_client {
             self.metadata.count_fetched(ctx, &mut partitions.iter());
         }

@@ -10,7 +10,8 @@ use super::Groups;
 use crate::{
     access::RequestContext,
     api::{
-        CommitRequest, GroupList, GroupOverview, PartitionRef, ResetRequest, ResetResult, SubscribeRequest,
+        CheckMarks, CommitRequest, GroupList, GroupOverview, PartitionRef, PassedMarks, ResetRequest,
+        ResetResult, SubscribeRequest,
     },
     error::RequestError,
     peers::Forwarded,
@@ -125,6 +126,22 @@ impl Serve for StableOffsets {
             let found = groups.fetch_offsets(ctx, &self.0, None, self.1, true).await?;
             Ok(found.into_iter().map(|f| f.result.map(|(_, c)| c.map(|c| Offset(c.offset)))).collect())
         })
+    }
+}
+
+impl Call for CheckMarks {
+    type Response = PassedMarks;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.check_marks(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for CheckMarks {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        groups.check_marks(ctx, self)
     }
 }
 

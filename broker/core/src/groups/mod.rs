@@ -18,6 +18,7 @@ pub(crate) mod host;
 pub(crate) mod lag;
 mod list;
 mod machine;
+mod marks;
 pub(crate) mod members;
 mod memory;
 mod overtaking;
@@ -73,6 +74,8 @@ pub struct Groups {
     losses: Mutex<overtaking::Losses>,
     horizons: Mutex<retention::Horizons>,
     overtaken: Mutex<BTreeMap<GroupName, retention::Overtaken>>,
+    /// How far the members of groups at a growth's marks have come.
+    reports: Mutex<marks::Reports>,
 }
 
 impl Groups {
@@ -91,6 +94,7 @@ impl Groups {
             losses: Mutex::default(),
             horizons: Mutex::default(),
             overtaken: Mutex::default(),
+            reports: Mutex::default(),
             node,
             metadata,
             ownership,

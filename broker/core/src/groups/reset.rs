@@ -111,6 +111,7 @@ impl Groups {
                 let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
                 let audit = ctx.audit(describe(&r.group, &changes, members)).await;
                 let outcome = self.grow_group(ctx, reset, tidemill_group::Coordinator::reset).await;
+                self.reports.lock().forget(&r.group);
                 already = audit.finish_if(outcome, |done| *done != ResetOutcome::Already).await?
                     == ResetOutcome::Already;
             }

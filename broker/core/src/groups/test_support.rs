@@ -93,7 +93,8 @@ impl Peers for NoPeers {
         reset_offsets(ResetRequest) -> ResetResult;
         owner_status(&'a str, u32) -> OwnerStatus;
         delete_records(&'a str, u32, Option<Offset>) -> Truncated;
-        produce(&'a str, PartitionId, Bytes) -> ProduceOutcome;
+        produce(&'a str, PartitionId, Bytes, u32) -> ProduceOutcome;
+        check_marks(crate::api::CheckMarks) -> crate::api::PassedMarks;
         producer_outcome(crate::api::OutcomeQuery) -> tidemill_partition_log::BatchOutcome;
         request(Service, Bytes) -> Bytes;
         fetch(FetchRequest) -> Vec<FetchedPartition>;

@@ -19,6 +19,8 @@ type Outcome = Result<Option<Offset>, RequestError>;
 pub(super) struct Submission {
     records: Vec<Record>,
     provenance: Provenance,
+    /// The number of partitions over which its request was routed by key, or 0.
+    routed_over: u32,
     pub(super) created: Instant,
     progress: Mutex<Progress>,
     finished: Notify,
@@ -44,6 +46,8 @@ pub(super) struct Batch {
     parts: Vec<(Arc<Submission>, std::ops::Range<usize>)>,
     /// An upper bound on the encoded size.
     bytes: usize,
+    /// That of the submissions that have one. The others are refused with them.
+    pub(super) routed_over: u32,
 }
 
 pub(crate) fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
@@ -66,6 +70,7 @@ impl Submission {
         Self {
             records,
             provenance,
+            routed_over: 0,
             created: Instant::now(),
             progress: Mutex::default(),
             finished: Notify::new(),
@@ -77,6 +82,10 @@ impl Submission {
     /// Counts its records when they are written. Those that an earlier request has stored do not count again.
     pub(super) fn metered(self, meter: UsageMeter) -> Self {
         Self { meter, ..self }
+    }
+
+    pub(super) fn routed_over(self, routed_over: u32) -> Self {
+        Self { routed_over, ..self }
     }
 
     pub(super) fn records(&self) -> &[Record] {
@@ -134,8 +143,12 @@ impl Submission {
 impl Batch {
     /// Takes records from the front of `queue`, up to `max_bytes` but at least one. `None` if the queue has none to send.
     pub(super) fn fill(queue: &mut VecDeque<Arc<Submission>>, max_bytes: usize) -> Option<Self> {
-        let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES };
+        let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES, routed_over: 0 };
         while let Some(submission) = queue.front().cloned() {
+            let counts = [batch.routed_over, submission.routed_over];
+            if counts[0] != counts[1] && !counts.contains(&0) {
+                break;
+            }
             let mut p = submission.progress.lock();
             let first = if p.withdrawn { submission.records.len() } else { p.taken };
             let mut end = first;
@@ -148,6 +161,7 @@ impl Batch {
             }
             if end > first {
                 p.taken = end;
+                batch.routed_over = batch.routed_over.max(submission.routed_over);
                 batch.parts.push((submission.clone(), first..end));
             }
             if end < submission.records.len() {

@@ -200,6 +200,10 @@ fn of_control(table: &MetaTable, action: &ControlAction, broker: &BrokerConfig) 
             vec![Change::cluster("lower time").with_move("time", Some(table.wall_ms()), Some(*wall_ms))]
         }
         ControlAction::ChangeMirror { name, change } => return mirrors::of_topics(table, name, change, broker),
+        ControlAction::ChangeMarks { topic, change: tidemill_types::growth::MarkChange::Lift(group) } => {
+            let topic = table.topic(*topic).map_or_else(|| topic.to_string(), |t| t.name.to_string());
+            vec![Change::new("lift marks", "group", group.to_string()).with("topic", topic)]
+        }
         // Their senders log them, because only they know the old values.
         ControlAction::PutUser(_)
         | ControlAction::DeleteUser { .. }
@@ -213,6 +217,7 @@ fn of_control(table: &MetaTable, action: &ControlAction, broker: &BrokerConfig) 
         | ControlAction::AdvertiseListeners { .. }
         | ControlAction::SetNode { .. }
         | ControlAction::SetStalled { .. }
+        | ControlAction::ChangeMarks { .. }
         | ControlAction::CheckEpoch => Vec::new(),
     };
     changes.into_iter().map(Some).collect()

@@ -6,6 +6,7 @@ mod brokers;
 pub(crate) mod dead_letter_routes;
 mod footprint;
 pub(crate) mod gate;
+pub(crate) mod growths;
 mod internal;
 mod keyless;
 mod last_topic;

@@ -1,6 +1,7 @@
 //! Which partitions this broker owns, and how it acquires and releases them.
 
 pub(crate) mod manager;
+pub(crate) mod marks;
 mod open;
 mod plan;
 mod release;

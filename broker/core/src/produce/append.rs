@@ -15,7 +15,7 @@ use crate::{
     access::{RequestContext, Work},
     api::{Payload, Producer},
     error::RequestError,
-    metadata::{Topic, UsagePath, name_of},
+    metadata::{Topic, UsagePath, growths::outdated, name_of},
     metrics::usage::{Direction, Place, UsageMeter},
     tenants::Origin,
 };
@@ -28,6 +28,8 @@ pub(super) struct Usage {
     pub(super) arrived: Instant,
     /// Whether its topic had queues.
     pub(super) is_queued: bool,
+    /// Whether it was routed over too few partitions, so that it can only be a duplicate.
+    pub(super) is_outdated: bool,
 }
 
 /// A validated write.
@@ -38,6 +40,8 @@ pub(super) struct Append {
     pub(super) demands: Vec<Demand>,
     /// False if a tenant of the topic is full, or the records violate its schema. The log then only recognises a retry.
     pub(super) allows_new: bool,
+    /// The number of partitions over which its records were routed by key, or 0.
+    pub(super) routed_over: u32,
 }
 
 impl Usage {
@@ -96,11 +100,17 @@ impl Append {
             pause::check_open(topic, readers)?;
             demands = writes.announce(ctx, topic, readers, &batches, check);
         }
-        let usage = Usage { bytes, records: batches::count(&batches), arrived, is_queued: readers.is_some() };
+        let usage = Usage {
+            bytes,
+            records: batches::count(&batches),
+            arrived,
+            is_queued: readers.is_some(),
+            is_outdated: false,
+        };
         let is_admitted = check == LengthCheck::Done && !ctx.principal.is_user();
         let origin = if is_admitted { Origin::Broker } else { Origin::Client };
         let allows_new = writes.tenants.check_storage(&topic.name, origin).is_ok();
-        let append = Self { usage, batches, demands, allows_new };
+        let append = Self { usage, batches, demands, allows_new, routed_over: 0 };
         // Only the first batch's transaction is authorized.
         if ctx.principal.is_user() && append.has_second_transaction() {
             return Err(RequestError::invalid(
@@ -145,15 +155,15 @@ impl Append {
     /// Hands the write to the log, where it continues even if the handle is dropped.
     pub(super) fn submit(
         self,
-        log: &Arc<PartitionLog>,
+        writes: &Writes,
+        (topic, log): (&Topic, &Arc<PartitionLog>),
         room: Reservation,
         expired: ExpiredProducer,
-    ) -> ProduceHandle {
-        log.submit_with(
-            self.batches,
-            if self.allows_new { room } else { room.only_for_duplicates() },
-            expired,
-        )
+    ) -> Result<(ProduceHandle, Usage), RequestError> {
+        writes.metadata.submit_routed(topic, self.routed_over, |is_outdated| {
+            let room = if self.allows_new && !is_outdated { room } else { room.only_for_duplicates() };
+            (log.submit_with(self.batches, room, expired), Usage { is_outdated, ..self.usage })
+        })
     }
 }
 
@@ -229,7 +239,12 @@ impl Writes {
         usage: Usage,
         result: Result<ProduceOutcome, ProduceError>,
     ) -> Result<ProduceOutcome, RequestError> {
-        let outcome = result.map_err(|e| self.append_error(topic, id, &e))?;
+        let outcome = result.map_err(|e| {
+            // The batches that follow a refused one are out of sequence, which is not the cause.
+            let is_new = matches!(e, ProduceError::NotDuplicate)
+                || matches!(e.code(), ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducer);
+            if usage.is_outdated && is_new { outdated(topic) } else { self.append_error(topic, id, &e) }
+        })?;
         if usage.is_queued {
             self.check_still_wanted(topic)?;
         }

@@ -105,7 +105,10 @@ mod tests {
     fn item(correlation: u64, state: State<Receiver<u32>, R>) -> Item<Receiver<u32>, R> {
         let arrived = std::time::Instant::now();
         Item {
-            frame: Frame { correlation, usage: Usage { bytes: 10, records: 1, arrived, is_queued: false } },
+            frame: Frame {
+                correlation,
+                usage: Usage { bytes: 10, records: 1, arrived, is_queued: false, is_outdated: false },
+            },
             state,
         }
     }

@@ -61,6 +61,7 @@ impl Writes {
                 epoch: terms.epoch,
                 payload: Payload::Batches(batch),
                 expired_producer: ExpiredProducer::Refuse,
+                routed_over: 0,
             };
             let write =
                 Box::pin(self.write(ctx, request, Flow::Implicit, LengthCheck::Done, Some(terms), None))

@@ -81,6 +81,7 @@ mod tests {
             partition: 0,
             epoch: Epoch(0),
             batches,
+            routed_over: 0,
         }
     }
 

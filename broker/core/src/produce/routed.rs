@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tidemill_partition_log::{BatchOutcome, ProduceOutcome, producers::Sequenced};
-use tidemill_types::{Epoch, Offset, PartitionId};
+use tidemill_types::{Epoch, PartitionId};
 
 use super::{LengthCheck, Writes};
 use crate::{
@@ -14,31 +14,27 @@ use crate::{
 };
 
 impl Writes {
-    /// Returns the batch's first offset. After `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` it may have been written.
-    pub(crate) async fn produce_at_owner(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
-        id: PartitionId,
-        batch: Bytes,
-    ) -> Result<Offset, RequestError> {
-        Ok(self.append_at_owner(ctx, topic, id, batch).await?.base_offset)
-    }
-
-    /// Like [`Self::produce_at_owner`], and also reports whether the batch was a duplicate.
+    /// `routed_over` is the number of partitions over which the records were routed by key, or 0. After `OUTCOME_UNKNOWN` or
+    /// `DEADLINE_EXCEEDED` the batch may have been written.
     pub(crate) async fn append_at_owner(
         &self,
         ctx: &RequestContext,
         topic: &str,
         id: PartitionId,
         batch: Bytes,
+        routed_over: u32,
     ) -> Result<ProduceOutcome, RequestError> {
         let target = self
             .router
             .owner_of(id)
             .ok_or_else(|| RequestError::no_owner(&format!("{topic}/{}", id.index)))?;
         self.router
-            .call_owner(ctx, &(target, id), WriteBatch { topic: topic.to_owned(), id, batch }, self)
+            .call_owner(
+                ctx,
+                &(target, id),
+                WriteBatch { topic: topic.to_owned(), id, batch, routed_over },
+                self,
+            )
             .await
     }
 
@@ -87,6 +83,7 @@ struct WriteBatch {
     topic: String,
     id: PartitionId,
     batch: Bytes,
+    routed_over: u32,
 }
 
 impl Call for WriteBatch {
@@ -95,7 +92,7 @@ impl Call for WriteBatch {
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
         Box::pin(async move {
             to.count_bytes(self.batch.len());
-            to.peers.produce(to.ctx, to.address, &self.topic, self.id, self.batch).await
+            to.peers.produce(to.ctx, to.address, &self.topic, self.id, self.batch, self.routed_over).await
         })
     }
 }
@@ -111,6 +108,7 @@ impl Serve for WriteBatch {
             epoch: Epoch(0),
             payload: Payload::Batches(self.batch),
             expired_producer: ExpiredProducer::Refuse,
+            routed_over: self.routed_over,
         };
         Box::pin(async move {
             let write = writes.submit_with(ctx, request, Flow::Implicit, LengthCheck::Done).await?;

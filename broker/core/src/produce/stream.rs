@@ -240,8 +240,13 @@ impl Session {
     }
 
     fn accept(&mut self, f: ProduceFrame) {
-        let usage =
-            Usage { bytes: f.batches.len() as u64, records: 0, arrived: Instant::now(), is_queued: false };
+        let usage = Usage {
+            bytes: f.batches.len() as u64,
+            records: 0,
+            arrived: Instant::now(),
+            is_queued: false,
+            is_outdated: false,
+        };
         let frame = Frame { correlation: f.correlation, usage };
         self.in_flight.add(usage.bytes);
         self.frames_in_flight += 1;
@@ -354,7 +359,8 @@ impl Session {
             return Err(RequestError::opening(&name_of(topic, id)));
         }
         let payload = Payload::Batches(f.batches);
-        Ok((log, Append::validate(&self.writes, &self.ctx, topic, payload, arrived, LengthCheck::Needed)?))
+        let append = Append::validate(&self.writes, &self.ctx, topic, payload, arrived, LengthCheck::Needed)?;
+        Ok((log, Append { routed_over: f.routed_over, ..append }))
     }
 
     /// Submits a frame if the partition's credit and the broker's budget have room, and blocks on it otherwise.
@@ -373,11 +379,14 @@ impl Session {
 
     fn submit(&mut self, frame: Validated, room: Result<Reservation, ProduceError>) {
         let Validated { correlation, topic, id, log, append } = frame;
-        let frame = Frame { correlation, usage: append.usage };
-        let state = match room {
-            Ok(room) => State::Waiting(
-                append.submit(&log, room, ExpiredProducer::Refuse).map(Ok as fn(LogResult) -> LaneResult),
-            ),
+        let mut frame = Frame { correlation, usage: append.usage };
+        let submit = |room| append.submit(&self.writes, (&topic, &log), room, ExpiredProducer::Refuse);
+        let state = match room.map(submit) {
+            Ok(Ok((handle, usage))) => {
+                frame.usage = usage;
+                State::Waiting(handle.map(Ok as fn(LogResult) -> LaneResult))
+            }
+            Ok(Err(error)) => State::Done(Err(error)),
             Err(e) => State::Done(Ok(Err(e))),
         };
         self.push(&topic, id, frame, state);

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{Flow, Payload, ProduceRequest, Produced},
+    api::{Flow, Payload, ProduceRequest, Produced, Record},
     deadline::Deadline,
     error::RequestError,
     metadata::Topic,
@@ -137,7 +137,13 @@ impl Writes {
             None => self.choose_partition(&topic, &request.payload)?,
         };
         let id = topic.partition(partition)?;
-        let mut append = Append::validate(self, ctx, &topic, request.payload, arrived, check)?;
+        let has_key = |records: &[Record]| records.first().is_some_and(|record| record.key.is_some());
+        let routed_over = match (request.partition, &request.payload) {
+            (None, Payload::Records(records, _)) if has_key(records) => topic.count.get(),
+            _ => request.routed_over,
+        };
+        let append = Append::validate(self, ctx, &topic, request.payload, arrived, check)?;
+        let mut append = Append { routed_over, ..append };
         let usage = append.usage;
         let mut in_flight = InFlight::new(self);
         in_flight.add(usage.bytes);
@@ -171,7 +177,7 @@ impl Writes {
             return Err(RequestError::deadline_not_written());
         }
         let stamped_ms = append.stamped_ms();
-        let handle = append.submit(&log, room, request.expired_producer);
+        let (handle, usage) = append.submit(self, (&topic, &log), room, request.expired_producer)?;
         // A broker has counted what it has admitted.
         let meter =
             if check == LengthCheck::Needed { self.direct_meter(ctx, &topic) } else { UsageMeter::default() };

@@ -160,8 +160,8 @@ handle_requests! {
 handle_requests! {
     (queues: &Queues, ctx, scope);
 
-    Append => |Append { partition, window_ms, records, from_client }| {
-        Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, from_client)).await
+    Append => |Append { partition, window_ms, records, origin }| {
+        Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, origin.0)).await
     }
 
     FindKeys => |FindKeys { partition, window_ms, keys, is_implicit }| {

@@ -139,6 +139,8 @@ impl RetryPolicy {
                 }
             }
             return Err(match self.doubt {
+                // The owner has no earlier attempt, and will refuse any that is still on its way.
+                _ if error.is_outdated() => error,
                 Doubt::Unknown(unknown) if in_doubt => unknown(error),
                 Doubt::UnknownUnlessRefused(unknown) if in_doubt && !refused => unknown(error),
                 _ => error,

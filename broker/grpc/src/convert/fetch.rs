@@ -64,6 +64,7 @@ pub(crate) fn fetched(p: FetchedPartition) -> v1::FetchedPartition {
         records: p.records.into_iter().map(record::to_proto).collect(),
         next_offset: p.next_offset.0,
         gap: p.gap.map(gap),
+        grown_to: p.grown_to,
     }
 }
 

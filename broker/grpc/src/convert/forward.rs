@@ -54,6 +54,7 @@ pub(crate) fn fetched(p: v1::FetchedPartition) -> FetchedPartition {
         next_offset: Offset(p.next_offset),
         gap: p.gap.map(gap),
         redriven: Vec::new(),
+        grown_to: p.grown_to,
     }
 }
 

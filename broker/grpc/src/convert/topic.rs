@@ -31,7 +31,13 @@ pub(crate) fn to_proto(t: TopicInfo) -> v1::Topic {
         created_ms: t.topic.created_ms,
         version: t.topic.version.0,
         deleted: t.deleted,
+        growths: t.growths.0.into_iter().map(growth).collect(),
     }
+}
+
+fn growth(g: tidemill_types::growth::Growth) -> v1::Growth {
+    let marks = g.marks.into_iter().map(|mark| mark.map_or(-1, |mark| mark.0)).collect();
+    v1::Growth { from: g.from, to: g.to, marks }
 }
 
 fn partition(p: PartitionInfo) -> v1::Partition {

@@ -49,6 +49,7 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Consumer/FetchStream", "fetch.partitions", MAX_FETCH_PARTITIONS),
     ("/tidemill.v1.Consumer/ListOffsets", "partitions", MAX_LIST_OFFSETS),
     ("/tidemill.v1.Groups/CommitOffsets", "offsets", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Groups/CheckMarks", "reached", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Groups/FetchOffsets", "partitions", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Groups/ResetOffsets", "exact.offsets", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Transactions/AddOffsets", "offsets", MAX_GROUP_PARTITIONS),

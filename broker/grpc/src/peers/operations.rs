@@ -10,9 +10,9 @@ use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_broker_core::{
     Forwarded, Peers, Probe, RequestContext, RequestError, Service,
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OutcomeQuery, OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest,
-        Truncated,
+        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview,
+        OffsetQuery, OutcomeQuery, OwnerStatus, PartitionRef, PassedMarks, Problem, ResetRequest,
+        ResetResult, SubscribeRequest, Truncated,
     },
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
@@ -191,12 +191,14 @@ impl Peers for GrpcPeers {
         topic: &'a str,
         partition: PartitionId,
         batches: Bytes,
+        routed_over: u32,
     ) -> Forwarded<'a, ProduceOutcome> {
         let request = v1::ProduceRequest {
             topic: topic.to_owned(),
             topic_id: partition.topic.0,
             partition: Some(partition.index),
             batches,
+            routed_over,
             ..Default::default()
         };
         Box::pin(async move {
@@ -283,6 +285,28 @@ impl Peers for GrpcPeers {
             let responses = self.call(ctx, address, requests, send).await?;
             let address = address.to_owned();
             Ok(responses.map(move |r| forward::assignment(r.map_err(|s| failure(&address, &s))?)).boxed())
+        })
+    }
+
+    fn check_marks<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        CheckMarks { group, topic, topic_id, reached }: CheckMarks,
+    ) -> Forwarded<'a, PassedMarks> {
+        let request = v1::CheckMarksRequest {
+            group: group.to_string(),
+            topic,
+            topic_id: topic_id.map_or(0, |id| id.0),
+            reached: reached
+                .into_iter()
+                .map(|(partition, at)| v1::ReachedOffset { partition, offset: at.0 })
+                .collect(),
+        };
+        Box::pin(async move {
+            let send = |c, r| async { GroupsClient::new(c).check_marks(r).await };
+            let v1::CheckMarksResponse { passed, committed } = self.call(ctx, address, request, send).await?;
+            Ok(PassedMarks { passed, committed })
         })
     }
 

@@ -4,7 +4,7 @@ use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     BrokerSlot, RequestError,
     api::FetchedOffset,
-    api::{CommitRequest, DeadLetterRequest, GroupSpec},
+    api::{CheckMarks, CommitRequest, DeadLetterRequest, GroupSpec, PassedMarks},
     names::{group_name, topic_name},
 };
 use tidemill_group::{CommitDone, Release, Released};
@@ -114,6 +114,20 @@ impl Groups for GroupService {
                 error: done.err().as_ref().map(error::item),
             });
             Ok(v1::CommitOffsetsResponse { results: results.collect() })
+        })
+        .await
+    }
+
+    async fn check_marks(&self, request: Request<v1::CheckMarksRequest>) -> Reply<v1::CheckMarksResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            let check = CheckMarks {
+                group: group_name(&r.group)?,
+                topic: r.topic,
+                topic_id: crate::convert::topic_id(r.topic_id),
+                reached: r.reached.into_iter().map(|at| (at.partition, Offset(at.offset))).collect(),
+            };
+            let PassedMarks { passed, committed } = broker.groups().check_marks(&ctx, check).await?;
+            Ok(v1::CheckMarksResponse { passed, committed })
         })
         .await
     }

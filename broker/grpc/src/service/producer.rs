@@ -130,6 +130,7 @@ fn produce_request(r: v1::ProduceRequest) -> Result<ProduceRequest, RequestError
         epoch: Epoch(r.epoch),
         payload,
         expired_producer: ExpiredProducer::Refuse,
+        routed_over: r.routed_over,
     })
 }
 
@@ -141,6 +142,7 @@ fn frame(f: v1::ProduceFrame) -> ProduceFrame {
         partition: f.partition,
         epoch: Epoch(f.epoch),
         batches: f.batches,
+        routed_over: f.routed_over,
     }
 }
 

@@ -133,6 +133,7 @@ async fn submit_one(
         partition: Some(names::index(partition.index)),
         epoch: Epoch(0),
         payload: Payload::Batches(records),
+        routed_over: 0,
         // Kafka accepts a producer that it has forgotten, and some of its clients cannot recover from a refusal.
         expired_producer: if follows_refused || has_own_epoch {
             ExpiredProducer::Resume

@@ -33,6 +33,8 @@ pub struct MetaTable {
     temporary: BTreeMap<GroupName, Arc<GroupRecord>>,
     recent: Recent,
     controls: BTreeMap<TopicId, Arc<TopicControl>>,
+    /// Those of `controls` that have marks.
+    marked: BTreeMap<TopicId, Arc<TopicControl>>,
     routing: RoutingTable,
     routing_revision: Revision,
     removed_exchanges: Vec<Exchange>,
@@ -91,6 +93,12 @@ impl MetaTable {
     #[must_use]
     pub fn topic_control(&self, id: TopicId) -> Option<&Arc<TopicControl>> {
         self.controls.get(&id)
+    }
+
+    /// The control records of the topics whose growths have marks.
+    #[must_use]
+    pub fn marked_topics(&self) -> &BTreeMap<TopicId, Arc<TopicControl>> {
+        &self.marked
     }
 
     /// Whether the topic is a tombstone: deleted, its data still there.
@@ -207,8 +215,10 @@ impl MetaTable {
 
     /// Builds a table from the pieces of a view.
     pub(super) fn from_view(pieces: Vec<MetaView>, controls: Vec<TopicControl>) -> Self {
-        let controls = controls.into_iter().map(|c| (c.topic, Arc::new(c))).collect();
-        let mut t = Self { controls, ..Self::default() };
+        let mut t = Self::default();
+        for control in controls {
+            t.put_control(control);
+        }
         for piece in pieces {
             t.revision = t.revision.max(piece.revision);
             t.cluster = t.cluster.or(piece.cluster);
@@ -256,9 +266,7 @@ impl MetaTable {
                 Change::MemberRemoved(id) => {
                     self.members.remove(id);
                 }
-                Change::TopicControl(c) => {
-                    self.controls.insert(c.topic, Arc::new(c.clone()));
-                }
+                Change::TopicControl(c) => self.put_control(c.clone()),
                 Change::Routing(routing) => {
                     self.routing_revision = event.revision;
                     self.removed_exchanges.extend(self.routing.apply(routing));
@@ -327,8 +335,19 @@ impl MetaTable {
         self.topics.insert(topic.id, Arc::new(topic));
     }
 
+    fn put_control(&mut self, control: TopicControl) {
+        let control = Arc::new(control);
+        if control.growths.marked().next().is_some() {
+            self.marked.insert(control.topic, control.clone());
+        } else {
+            self.marked.remove(&control.topic);
+        }
+        self.controls.insert(control.topic, control);
+    }
+
     fn remove_topic(&mut self, id: TopicId) {
         self.controls.remove(&id);
+        self.marked.remove(&id);
         if let Some(old) = self.topics.remove(&id)
             && self.names.get(&old.name) == Some(&id)
         {

@@ -194,8 +194,10 @@ impl State {
             new.config = self.config_to_store(Some(old.id), config);
         }
         if new != *old {
+            let growths = self.growths_after(old, &new)?;
             new.version.0 += 1;
             self.put_topic(new.clone(), out);
+            self.put_growths(old.id, growths, out);
             self.note_topic_protection(old, &new, out);
             self.add_partitions(old.id, old.partitions..new.partitions, out);
             if !tidemill_types::mirror::refuses_writes(&new.config) {

@@ -85,6 +85,9 @@ impl State {
         for control in claimed {
             self.put_control(TopicControl { claim: None, ..control }, &mut Vec::new());
         }
+        for topic in self.topic_controls().map(|c| c.topic).collect::<Vec<_>>() {
+            self.drop_marks(topic, &mut Vec::new());
+        }
         self.routing.release_all_claims();
         self.schemas.release_all_claims();
         self.prepare_mirrors();

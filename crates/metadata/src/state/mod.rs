@@ -195,6 +195,9 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::SetClientAccess { .. }, .. }) => {
             tidemill_types::meta::CLIENT_ACCESS_LEVEL
         }
+        Command::Control(ControlCommand { action: ControlAction::ChangeMarks { .. }, .. }) => {
+            tidemill_types::growth::GROWTH_LEVEL
+        }
         Command::Control(ControlCommand { action: ControlAction::ChangeSchemas(_), .. }) => SCHEMAS_LEVEL,
         Command::Control(ControlCommand { action: ControlAction::ApplyCheckedTopics(_), .. })
         | Command::DeleteRecords { .. } => PROTECTION_LEVEL,

@@ -72,7 +72,7 @@ names!(name_of_action, ControlAction:
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants
         ChangeSchemas ApplyCheckedTopics;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode
-        SetStalled LowerTime SetClientAccess);
+        SetStalled LowerTime SetClientAccess ChangeMarks);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners Replicas ClientAccess; TopicsNamed Try BookieStanding
     User Tenants RevertCursor Schemas; Topics Users Mirrors UsersAtUpgrade);
@@ -340,6 +340,7 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
             None,
             ControlAction::SetClientAccess { from: Some(ClientAccess::Restored), to: ClientAccess::Closed },
         ),
+        (None, crate::growth::store(3, &[(1, 300)])),
     ]
 }
 
@@ -374,7 +375,13 @@ fn control_replies(topic: &TopicRecord) -> Vec<ControlReply> {
 fn tombstone(topic: &TopicRecord) -> TopicControl {
     let tombstone =
         Tombstone { deleted_ms: 1_700_000_000_000, purge_at_ms: 1_700_259_200_000, former: Some(claim(7)) };
-    TopicControl { topic: topic.id, version: Version(2), claim: None, tombstone: Some(tombstone) }
+    TopicControl {
+        topic: topic.id,
+        version: Version(2),
+        claim: None,
+        tombstone: Some(tombstone),
+        growths: tidemill_types::growth::Growths::default(),
+    }
 }
 
 fn controls(s: &mut Samples, topic: &TopicRecord) {

@@ -13,6 +13,7 @@ mod corpus;
 mod force_close;
 mod golden;
 mod groups;
+mod growth;
 mod harness;
 mod hold;
 mod ledgers;

@@ -36,6 +36,11 @@ impl PartitionLog {
         Box::pin(self.appender.final_end())
     }
 
+    /// The offset after all writes that were submitted so far, once they are durable. `None` unless the log is serving.
+    pub async fn submitted_end(&self) -> Option<Offset> {
+        self.appender.submitted_end().await
+    }
+
     /// Where a mirror continues.
     ///
     /// # Errors

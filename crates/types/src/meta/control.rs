@@ -113,6 +113,13 @@ pub enum ControlAction {
         /// `Open` or `Closed`.
         to: super::ClientAccess,
     },
+    /// Changes the marks of a topic that has grown. Requires feature level 20.
+    ChangeMarks {
+        /// The topic.
+        topic: TopicId,
+        /// The change.
+        change: crate::growth::MarkChange,
+    },
 }
 
 /// The policy for a topic that already exists and is unclaimed.

@@ -38,7 +38,8 @@ A value is the concatenation of its parts. There is no padding, and there are no
 const PLAIN: [&str; 9] = ["bool", "u8", "u16", "u32", "u64", "i16", "i32", "i64", "String"];
 
 /// Types whose bytes are written by hand, and what is different.
-const BY_HAND: [(&str, &str); 3] = [
+const BY_HAND: [(&str, &str); 4] = [
+    ("TopicControl", "If there are `growths`, the byte 2 precedes `tombstone`. Otherwise they are omitted."),
     (
         "Member",
         "In the byte of `restarting`, bit 0x40 is set if `node` is present, and bit 0x20 holds `stalled`. An empty node is omitted.",

@@ -82,6 +82,13 @@ fn named<'a>(types: &Types, name: &str, bytes: &'a [u8]) -> anyhow::Result<&'a [
             let (flags, rest) = take(plain.iter().try_fold(bytes, |b, f| value(types, &f.of, b))?, 1)?;
             if flags[0] & 0x40 == 0 { Ok(rest) } else { value(types, &node.of, rest) }
         }
+        Body::Fields(fields) if name == "TopicControl" => {
+            let [plain @ .., tombstone, growths] = &fields[..] else { anyhow::bail!("too few fields") };
+            match plain.iter().try_fold(bytes, |b, f| value(types, &f.of, b))? {
+                [2, rest @ ..] => value(types, &growths.of, value(types, &tombstone.of, rest)?),
+                rest => value(types, &tombstone.of, rest),
+            }
+        }
         Body::Fields(fields) => {
             let flags = bytes.first().copied().filter(|_| name == "TopicConfig" || name == "GroupConfig");
             let absent =

@@ -121,7 +121,8 @@ impl Chunk {
             // A batch that cannot be read begins at the end.
             (self.end, self.error) = (limit, None);
         }
-        self.limit = limit;
+        self.limit = self.limit.min(limit);
+        self.held_back.take_if(|(offset, _)| *offset >= limit);
         self.gap = self.gap.map(|gap| Gap { to: gap.to.min(limit), ..gap });
         self.stored.retain(|(batch, _)| batch.base_offset < limit);
     }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemill_partition_log::{Gap, GapKind, StoredBatch};
 use tidemill_record::{Compression, Limits};
-use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, RecordFilter};
+use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, RecordFilter, growth::Growths};
 
 use super::chunk::{Chunk, codec_of, is_compressed};
 use crate::{
@@ -181,6 +181,12 @@ async fn read(
     };
     let (mut parts, mut fetched) = (Vec::new(), Fetched::default());
     for ((id, topic, from), mut found) in wanted.iter().zip(found) {
+        if found.grown_to > 0 && found.grown_to > messages.metadata.with_growths(id.topic, Growths::count) {
+            fetched
+                .failed
+                .push((*id, RequestError::not_ready("it has not seen the topic's latest growth yet")));
+            continue;
+        }
         messages.reads.hide_redriven(&mut found, terms.group.as_ref());
         let end = match terms.isolation {
             Isolation::ReadCommitted => found.last_stable_offset,

@@ -5,6 +5,7 @@ pub(super) mod cursor;
 mod demand;
 mod failures;
 mod fetch;
+mod marks;
 mod member;
 mod options;
 mod pace;

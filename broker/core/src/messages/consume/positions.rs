@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use tidemill_types::{Offset, PartitionId};
+use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
 use super::pace::Progress;
@@ -46,6 +46,8 @@ struct Position {
     next: Option<Offset>,
     /// The group's offset, as far as the stream knows.
     committed: Option<Offset>,
+    /// The client is taken to have finished the records before it, although it has not committed them.
+    assumed: Option<Offset>,
     /// The deliveries that are not known to be committed, oldest first.
     uncommitted: VecDeque<Delivery>,
     uncommitted_bytes: usize,
@@ -173,6 +175,22 @@ impl Positions {
             .iter()
             .filter(|(_, p)| p.release_at.is_none())
             .filter_map(|(id, p)| Some((*id, p.next?)))
+    }
+
+    /// The offset before which the client has finished each partition of a topic that has `count` of them.
+    pub(super) fn finished(&self, topic: TopicId, count: u32) -> Vec<(u32, Offset)> {
+        let has_all = (0..count).all(|index| self.next(PartitionId { topic, index }).is_some());
+        let finished = |(id, p): (&PartitionId, &Position)| {
+            let offset =
+                if has_all || p.uncommitted_records == 0 { p.next } else { p.committed.max(p.assumed) };
+            Some((id.index, offset?))
+        };
+        self.partitions.iter().filter(|(id, _)| id.topic == topic).filter_map(finished).collect()
+    }
+
+    /// Counts everything that was delivered as [finished](Self::finished).
+    pub(super) fn assume_finished(&mut self) {
+        self.partitions.values_mut().for_each(|p| p.assumed = p.next);
     }
 
     /// Moves a partition to `next`. `records` of `bytes` in total go into the next response and need a commit.

@@ -10,6 +10,7 @@ mod outputs;
 mod pipelined;
 mod producers;
 mod recent;
+mod routed;
 mod runs;
 mod sender;
 mod sequenced;
@@ -20,6 +21,7 @@ mod window;
 use std::{
     collections::BTreeMap,
     num::NonZeroU32,
+    pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -29,10 +31,8 @@ use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, Provenance, partition_
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
 
-use super::{
-    Messages,
-    submission::{Submission, header_refs},
-};
+use self::routed::Routed;
+use super::{Messages, submission::header_refs};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Published, Record, RecordRef, RequestSequence},
@@ -63,15 +63,6 @@ const ITEM_OVERHEAD: usize = 192;
 const ROUTED_CHARGE_TIME: Duration = Duration::from_secs(1);
 /// How long writes in progress may take to finish when the broker stops.
 const STOP_GRACE: Duration = Duration::from_secs(2);
-
-/// Withdraws what has not been sent yet, also when the caller goes away.
-struct Submitted(BTreeMap<u32, Arc<Submission>>);
-
-impl Drop for Submitted {
-    fn drop(&mut self) {
-        self.0.values().for_each(|s| s.withdraw());
-    }
-}
 
 impl Messages {
     /// Writes each record to the partition of its key, wherever that is, and retries until shortly before the deadline.
@@ -150,21 +141,35 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
             let routing = Routing { partition, ..Routing::default() };
-            let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge, .. } =
-                self.route_records(ctx, topic, records, routing, check, provenance).await?;
-            let submitted = Submitted(parts);
-            for (&index, submission) in &submitted.0 {
-                sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
+            let mut routed = self.route_records(ctx, topic, records, routing, check, provenance).await?;
+            let (ctx, routed_charge) = (routed.ctx.clone(), routed.routed_charge.take());
+            let mut ended = pin!(async {
+                tokio::select! {
+                    biased;
+                    () = given_up(&ctx, routed_charge) => {}
+                    () = async { self.node.stopping().cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
+                }
+            });
+            let mut has_ended = false;
+            loop {
+                if !has_ended {
+                    for (&index, submission) in &routed.parts {
+                        sender::submit(
+                            self,
+                            PartitionId { topic: routed.topic.id, index },
+                            submission.clone(),
+                        );
+                    }
+                    tokio::select! {
+                        biased;
+                        () = async { for s in routed.parts.values() { s.finished().await; } } => {}
+                        () = &mut ended => has_ended = true,
+                    }
+                }
+                if let Some(results) = routed.finish(self).await? {
+                    return total_failure(&results).map_or(Ok(results), Err);
+                }
             }
-            tokio::select! {
-                biased;
-                () = async { for s in submitted.0.values() { s.finished().await; } } => {}
-                () = given_up(&ctx, routed_charge) => {}
-                () = async { self.node.stopping().cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
-            }
-
-            let results = results(routes, &submitted.0)?;
-            total_failure(&results).map_or(Ok(results), Err)
         })
     }
 
@@ -241,21 +246,24 @@ impl Messages {
         };
 
         let partitioner = self.partitioner(&topic, routing);
-        let mut routes = Vec::with_capacity(records.len());
-        let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
-        for record in records {
-            let index = partitioner.partition_of(record.key.as_deref());
-            routes.push(index);
-            parts.entry(index).or_default().push(record);
-        }
         let (charge, routed_charge) =
             if ctx.give_up.is_some() { (Arc::default(), Some(charge)) } else { (Arc::new(charge), None) };
-        let submission = |(index, records)| {
-            let submission = Submission::new(records, provenance, charge.clone());
-            (index, Arc::new(submission.metered(self.write_meter(&ctx, &topic, index))))
+        let mut routed = Routed {
+            ctx,
+            topic,
+            partitioner,
+            provenance,
+            charge,
+            routed_charge,
+            _permits: permits,
+            refusal,
+            parts: BTreeMap::new(),
+            routes: Vec::new(),
+            routed_over: 0,
+            earlier: Vec::new(),
         };
-        let parts = parts.into_iter().map(submission).collect();
-        Ok(Routed { ctx, topic, routes, parts, permits, routed_charge, refusal })
+        routed.split(self, records);
+        Ok(routed)
     }
 
     /// The meter for the records that this broker sends to a partition for a client.
@@ -343,30 +351,11 @@ impl Partitioner {
     fn partition_of(self, key: Option<&[u8]>) -> u32 {
         self.fixed.unwrap_or_else(|| key.map_or(self.keyless, |key| partition_for_key(key, self.count)))
     }
-}
 
-/// A request, split by partition.
-struct Routed {
-    /// Its deadline is the end of all retries.
-    ctx: RequestContext,
-    topic: Topic,
-    /// The partition of each record.
-    routes: Vec<u32>,
-    parts: BTreeMap<u32, Arc<Submission>>,
-    /// Their room in the topic's queues, until they are written.
-    permits: Vec<RoomPermit>,
-    /// The memory of routed messages. That of others is in their submissions.
-    routed_charge: Option<Charge>,
-    /// Only for a request with a sequence: why it may write nothing, and can only repeat what is stored.
-    refusal: Option<RequestError>,
-}
-
-/// Closes the submissions, and returns their outcomes in the order of the request.
-fn results(routes: Vec<u32>, parts: &BTreeMap<u32, Arc<Submission>>) -> Result<Vec<Published>, RequestError> {
-    let mut outcomes: BTreeMap<_, _> = parts.iter().map(|(i, s)| (*i, s.close().into_iter())).collect();
-    let result = |partition| Some(Published { partition, offset: outcomes.get_mut(&partition)?.next()? });
-    let results: Option<Vec<_>> = routes.into_iter().map(result).collect();
-    results.ok_or_else(|| RequestError::internal("publish", "a record has no result"))
+    /// The count that a write carries, given whether any of its records has a key.
+    fn routed_over(self, has_keys: bool) -> u32 {
+        if has_keys && self.fixed.is_none() { self.count.get() } else { 0 }
+    }
 }
 
 /// The error for the whole request if no record was written. An unknown outcome must not be hidden by another error.

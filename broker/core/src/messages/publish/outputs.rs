@@ -190,6 +190,8 @@ struct PartitionBatches {
     /// Those of the batch in `builder`.
     producer: ProducerFields,
     batches: Vec<OutputBatch>,
+    /// The number of partitions over which some of its records were routed by key, or 0.
+    routed_over: u32,
 }
 
 fn unencodable(error: &BatchError) -> RequestError {
@@ -269,8 +271,7 @@ impl<'a> OutputBatches<'a> {
         for TopicBatches { topic, partitions, .. } in self.topics.values_mut() {
             for (index, partition) in partitions {
                 partition.cut().map_err(|e| unencodable(&e))?;
-                let write =
-                    write_partition(messages, caller, (topic, *index), &partition.batches, write_large);
+                let write = write_partition(messages, caller, (topic, *index), partition, write_large);
                 writes.push(write.boxed());
             }
         }
@@ -287,7 +288,9 @@ impl TopicBatches {
                 builder: BatchBuilder::new(Limits { batch: usize::MAX, ..Limits::DEFAULT }),
                 producer: ProducerFields { id, epoch, base_sequence: 0 },
                 batches: Vec::new(),
+                routed_over: 0,
             });
+        partition.routed_over = partition.routed_over.max(self.partitioner.routed_over(r.key.is_some()));
         let timestamp = if r.timestamp_ms == 0 { now_ms } else { r.timestamp_ms };
         let size = partition.builder.record_size(timestamp, r.key, r.value, r.headers);
         if partition.builder.size() + size > self.topic.max_batch {
@@ -321,19 +324,27 @@ async fn write_partition(
     messages: &Messages,
     caller: &RequestContext,
     (topic, index): (&Topic, u32),
-    batches: &[OutputBatch],
+    partition: &PartitionBatches,
     write_large: &WriteLarge<'_>,
 ) -> Result<(), RequestError> {
     let (id, meter) = (PartitionId { topic: topic.id, index }, messages.write_meter(caller, topic, index));
-    for batch in batches {
+    for batch in &partition.batches {
         let attempt = |_: bool| async move {
             if batch.bytes.len() > topic.max_batch {
                 return write_large(id, batch.bytes.clone()).await;
             }
             let ctx = RequestContext::system(caller.deadline.at_most(ATTEMPT));
-            messages.writes.append_at_owner(&ctx, &topic.name, id, batch.bytes.clone()).await.map(drop)
+            messages
+                .writes
+                .append_at_owner(&ctx, &topic.name, id, batch.bytes.clone(), partition.routed_over)
+                .await
+                .map(drop)
         };
-        RetryPolicy::IDEMPOTENT.run(caller.deadline, messages.node.stopping(), attempt).await?;
+        match RetryPolicy::IDEMPOTENT.run(caller.deadline, messages.node.stopping(), attempt).await {
+            // The next transaction routes all outputs again.
+            Err(error) if error.is_outdated() => return Err(RequestError::not_ready(&error.to_string())),
+            written => written?,
+        }
         meter.count(batch.records.into(), batch.bytes.len() as u64);
     }
     Ok(())

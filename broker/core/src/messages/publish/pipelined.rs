@@ -42,6 +42,7 @@ struct BatchedRequest<'a> {
     records: &'a dyn EncodedRecords,
     routes: &'a [u32],
     producer: ProducerFields,
+    routed_over: u32,
     now_ms: i64,
     /// The records of each partition, once one of them needs its own.
     decoded: OnceLock<Result<Submissions, RequestError>>,
@@ -88,7 +89,8 @@ impl Messages {
             is_pipelined: true,
         };
         let topic = self.routed_topic(&ctx, request.topic, routing).await?;
-        let split = Split::scan(request.records, &topic, self.partitioner(&topic, routing))?;
+        let partitioner = self.partitioner(&topic, routing);
+        let split = Split::scan(request.records, &topic, partitioner)?;
         let trace_headers = if ctx.trace.is_some() { 2 * split.routes.len() } else { 0 };
         pass.follow(Stage::Admitted, ctx.deadline).await?;
         let _charge = self.reserve_memory(&ctx, split.memory + ITEM_OVERHEAD * trace_headers).await?;
@@ -96,40 +98,45 @@ impl Messages {
 
         let is_plain = split.is_valid && !self.needs_decoded_records(&ctx, &topic);
         let refusal = if is_plain { self.writes.check_storage(&topic).err() } else { None };
-        if !is_plain || refusal.is_some() {
-            // Room in queues is taken only now, so that the previous request cannot lack it.
+        let routed_over = partitioner.routed_over(split.has_keys);
+        if is_plain && refusal.is_none() {
+            let now_ms = self.node.clock().realtime_ms();
+            let producer = self.producer_for(&topic, producer);
+            let parts = split.encode(request.records, producer, now_ms)?;
             pass.follow(Stage::Written, ctx.deadline).await?;
-            let routing = Routing { refusal: refusal.as_ref(), ..routing };
-            let records = request.records.decode()?;
-            if let Some(writer) = self.content_writer(request.topic) {
-                let write =
-                    writer.publish(caller, request.topic, records, request.partition, routing.request);
-                return Ok(join_results(write.await?));
+            // The request is authorized and charged already.
+            let ctx = RequestContext::system(ctx.deadline);
+            let (records, routes, decoded) = (request.records, &split.routes[..], OnceLock::new());
+            let shared = BatchedRequest { caller, records, routes, producer, routed_over, now_ms, decoded };
+            let mut writes: Vec<BoxFuture<'_, Runs>> = Vec::with_capacity(parts.len());
+            for (index, batches) in parts {
+                let id = PartitionId { topic: topic.id, index };
+                let to = Destination { messages: self, ctx: &ctx, topic: &topic, id };
+                writes.push(Box::pin(shared.write(to, batches)));
             }
-            let write =
-                self.write_sequenced(caller, request.topic, records, producer, routing, Provenance::Client);
-            return Ok(join_results(Box::pin(write).await?));
+            let mut runs = Vec::new();
+            for written in join_all(writes).await {
+                runs.extend(written?);
+            }
+            // If the topic has grown, the request is repeated with decoded records, which can be routed again.
+            if !runs.iter().any(|run| run.first.offset.as_ref().is_err_and(RequestError::is_outdated)) {
+                return Ok(with_routes(split.routes, runs));
+            }
         }
 
-        let now_ms = self.node.clock().realtime_ms();
-        let parts = split.encode(request.records, producer, now_ms)?;
+        // Room in queues is taken only now, so that the previous request cannot lack it.
         pass.follow(Stage::Written, ctx.deadline).await?;
-        // The request is authorized and charged already.
-        let ctx = RequestContext::system(ctx.deadline);
-        let (records, routes) = (request.records, &split.routes[..]);
-        let shared = BatchedRequest { caller, records, routes, producer, now_ms, decoded: OnceLock::new() };
-        let mut writes: Vec<BoxFuture<'_, Runs>> = Vec::with_capacity(parts.len());
-        for (index, batches) in parts {
-            let id = PartitionId { topic: topic.id, index };
-            writes.push(Box::pin(
-                shared.write(Destination { messages: self, ctx: &ctx, topic: &topic, id }, batches),
-            ));
+        let routing = Routing { refusal: refusal.as_ref(), ..routing };
+        let records = request.records.decode()?;
+        if let Some(writer) = self.content_writer(request.topic) {
+            let write = writer.publish(caller, request.topic, records, request.partition, routing.request);
+            return Ok(join_results(write.await?));
         }
-        let mut runs = Vec::new();
-        for written in join_all(writes).await {
-            runs.extend(written?);
-        }
-        Ok(with_routes(split.routes, runs))
+        // The first attempt has used a part of the time.
+        let caller = if is_plain { &ctx } else { caller };
+        let write =
+            self.write_sequenced(caller, request.topic, records, producer, routing, Provenance::Client);
+        Ok(join_results(Box::pin(write).await?))
     }
 
     /// Whether a rule has to look at each record, or change it.
@@ -149,7 +156,11 @@ impl BatchedRequest<'_> {
         for EncodedBatch { records, bytes } in batches {
             let size = bytes.len() as u64;
             let attempt = to.ctx.with_deadline(to.ctx.deadline.at_most(ATTEMPT));
-            let appended = to.messages.writes.append_at_owner(&attempt, &to.topic.name, to.id, bytes).await;
+            let appended = to
+                .messages
+                .writes
+                .append_at_owner(&attempt, &to.topic.name, to.id, bytes, self.routed_over)
+                .await;
             match appended {
                 Ok(written) if !written.duplicate => {
                     meter.count(records.into(), size);
@@ -175,7 +186,9 @@ impl BatchedRequest<'_> {
         write_partition(share, &submission, written).await;
         for outcome in submission.close().into_iter().skip(written) {
             let offset = match outcome {
-                Err(error) if in_doubt && !leaves_doubt(&error) => Err(may_be_written(&error)),
+                Err(error) if in_doubt && !leaves_doubt(&error) && !error.is_outdated() => {
+                    Err(may_be_written(&error))
+                }
                 outcome => outcome,
             };
             push_run(&mut runs, Published { partition: to.id.index, offset }, 1);
@@ -200,7 +213,8 @@ impl BatchedRequest<'_> {
         }
         // The request holds their memory.
         let submission = |(index, records)| {
-            let submission = Submission::new(records, Provenance::Client, Arc::default());
+            let submission =
+                Submission::new(records, Provenance::Client, Arc::default()).routed_over(self.routed_over);
             (index, Arc::new(submission.metered(messages.write_meter(self.caller, topic, index))))
         };
         Ok(parts.into_iter().map(submission).collect())

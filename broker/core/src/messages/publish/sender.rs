@@ -231,12 +231,13 @@ impl Sender {
     fn attempt(&self, batch: &Batch, producer: ProducerFields) -> BoxFuture<'static, Written> {
         let (messages, id, topic, bytes) =
             (self.messages.clone(), self.id, self.topic(), batch.encode(producer));
+        let routed_over = batch.routed_over;
         let write = async move {
             let bytes = bytes.map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
             // A batch holds the records of many callers.
             let (topic, ctx) = (topic?, RequestContext::system(Deadline::within(ATTEMPT)));
-            match messages.writes.produce_at_owner(&ctx, &topic.name, id, bytes).await {
-                Ok(base) => Ok((base.0 >= 0).then_some(base)),
+            match messages.writes.append_at_owner(&ctx, &topic.name, id, bytes, routed_over).await {
+                Ok(written) => Ok(Some(written.base_offset).filter(|base| base.0 >= 0)),
                 Err(e) if e.code() == ErrorCode::DuplicateSequence => Ok(None),
                 Err(e) => Err(e),
             }

@@ -7,13 +7,12 @@ use std::{collections::VecDeque, num::NonZeroU32, sync::Arc};
 
 use futures::future::{BoxFuture, join_all};
 use tidemill_record::{ProducerFields, Provenance};
-use tidemill_types::{ErrorCode, Offset, PartitionId};
+use tidemill_types::{ErrorCode, Offset, PartitionId, growth::Growths, stable_hash};
 
 use super::{
-    Routed, Routing,
+    Routing,
     duplicates::{Destination, cannot_compare},
     earlier::{Earlier, Share},
-    results,
     sender::{ATTEMPT, LAST_EPOCH, RETRIES},
     total_failure,
 };
@@ -25,10 +24,13 @@ use crate::{
         Messages,
         submission::{Batch, Submission},
     },
-    metadata::Topic,
+    metadata::{Topic, growths::outdated},
     names::user_topic_name,
     produce::LengthCheck,
 };
+
+/// The first of the producer ids that the quorum never allocates.
+const DERIVED_IDS: i64 = 1 << 62;
 
 /// What became of the next records of a partition.
 enum Step {
@@ -139,24 +141,45 @@ impl Messages {
         routing: Routing<'_>,
         provenance: Provenance,
     ) -> Result<Vec<Published>, RequestError> {
-        let Routed { ctx, topic, routes, parts, permits: _permits, refusal, .. } =
+        let mut routed =
             self.route_records(ctx, topic, records, routing, LengthCheck::Needed, provenance).await?;
         // The request is authorized and charged already.
-        let ctx = RequestContext::system(ctx.deadline);
-        let mut writes: Vec<BoxFuture<'_, ()>> = Vec::with_capacity(parts.len());
-        for (&index, submission) in &parts {
-            let id = PartitionId { topic: topic.id, index };
-            let to = Destination { messages: self, ctx: &ctx, topic: &topic, id };
-            let share =
-                Share { to, producer, records: submission.records(), is_pipelined: routing.is_pipelined };
-            match &refusal {
-                Some(refusal) => writes.push(Box::pin(refuse_new(share, submission, refusal))),
-                None => writes.push(Box::pin(write_partition(share, submission, 0))),
+        let ctx = RequestContext::system(routed.ctx.deadline);
+        loop {
+            let topic = &routed.topic;
+            let producer = self.producer_for(topic, producer);
+            // An earlier attempt may have routed the records again.
+            let is_outdated =
+                || (1..self.metadata.with_growths(topic.id, Growths::count)).contains(&routed.routed_over);
+            let refusal =
+                routed.refusal.clone().map(|refusal| if is_outdated() { outdated(topic) } else { refusal });
+            let mut writes: Vec<BoxFuture<'_, ()>> = Vec::with_capacity(routed.parts.len());
+            for (&index, submission) in &routed.parts {
+                let id = PartitionId { topic: topic.id, index };
+                let to = Destination { messages: self, ctx: &ctx, topic, id };
+                let share =
+                    Share { to, producer, records: submission.records(), is_pipelined: routing.is_pipelined };
+                match &refusal {
+                    Some(refusal) => writes.push(Box::pin(refuse_new(share, submission, refusal))),
+                    None => writes.push(Box::pin(write_partition(share, submission, 0))),
+                }
+            }
+            join_all(writes).await;
+            if let Some(results) = routed.finish(self).await? {
+                return total_failure(&results).map_or(Ok(results), Err);
             }
         }
-        join_all(writes).await;
-        let results = results(routes, &parts)?;
-        total_failure(&results).map_or(Ok(results), Err)
+    }
+
+    /// The producer as which a request writes to `topic`. After a growth, each count has an id of its own, so that records which
+    /// are routed again start at sequence 0 in their new partitions.
+    pub(super) fn producer_for(&self, topic: &Topic, producer: ProducerFields) -> ProducerFields {
+        let count = topic.count.get();
+        if !self.metadata.with_growths(topic.id, |growths| growths.is_grown(count)) {
+            return producer;
+        }
+        let hash = stable_hash(&[producer.id, count.into()].map(i64::to_be_bytes).concat());
+        ProducerFields { id: DERIVED_IDS | (hash >> 2).cast_signed(), ..producer }
     }
 }
 
@@ -223,7 +246,8 @@ async fn write_batch(share: Share<'_>, first: usize, batch: &Batch) -> Result<St
     let bytes = batch.encode(share.fields_at(first));
     let bytes = bytes.map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
     let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
-    let (base, refusal) = match messages.writes.append_at_owner(&attempt, &topic.name, id, bytes).await {
+    let appended = messages.writes.append_at_owner(&attempt, &topic.name, id, bytes, batch.routed_over).await;
+    let (base, refusal) = match appended {
         Ok(written) => {
             let base = (written.base_offset.0 >= 0).then_some(written.base_offset);
             if !written.duplicate {

@@ -35,6 +35,7 @@ pub(super) struct Split {
     pub(super) memory: usize,
     /// Whether the topic accepts every record. Only then can they be encoded.
     pub(super) is_valid: bool,
+    pub(super) has_keys: bool,
     cuts: BTreeMap<u32, Vec<Cut>>,
 }
 
@@ -59,7 +60,8 @@ impl Split {
         topic: &Topic,
         partitioner: Partitioner,
     ) -> Result<Self, RequestError> {
-        let mut split = Self { routes: Vec::new(), memory: 0, is_valid: true, cuts: BTreeMap::new() };
+        let mut split =
+            Self { routes: Vec::new(), memory: 0, is_valid: true, has_keys: false, cuts: BTreeMap::new() };
         let empty = BatchBuilder::new(Limits::DEFAULT);
         records.visit(&mut |r: &RecordRef<'_>| {
             let index = split.routes.len();
@@ -69,6 +71,7 @@ impl Split {
             }
             let size = empty.record_size(r.timestamp_ms, r.key, r.value, r.headers);
             split.is_valid = split.is_valid && check_record(topic, index, r, size).is_ok();
+            split.has_keys |= r.key.is_some();
             split.memory += record_memory(size, r.headers.len());
             split.add(partitioner.partition_of(r.key), size, topic.max_batch);
             Ok(())

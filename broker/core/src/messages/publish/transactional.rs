@@ -14,7 +14,6 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 use super::{
     Routed, Routing,
     duplicates::{Comparison, Destination, Verdict, cannot_compare},
-    results,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -112,21 +111,30 @@ pub(super) async fn abort(
 /// Writes every record and advances the transaction's sequence numbers, or stops at the first failure.
 pub(super) async fn write_all(
     messages: &Messages,
-    Routed { ctx, topic, routes, parts, permits: _permits, .. }: Routed,
+    mut routed: Routed,
     transaction: &mut OpenTransaction,
 ) -> Result<Vec<Published>, RequestError> {
-    let mut writes = Vec::with_capacity(parts.len());
-    for (&index, submission) in &parts {
-        let id = PartitionId { topic: topic.id, index };
-        let base_sequence = transaction.sequences.get(&id).copied().unwrap_or(0);
-        let producer =
-            ProducerFields { id: transaction.producer.id, epoch: transaction.producer.epoch, base_sequence };
-        writes.push(write_partition(messages, &ctx, &topic, id, submission.clone(), producer).boxed());
+    loop {
+        let Routed { ctx, topic, parts, .. } = &routed;
+        let mut writes = Vec::with_capacity(parts.len());
+        for (&index, submission) in parts {
+            let id = PartitionId { topic: topic.id, index };
+            let base_sequence = transaction.sequences.get(&id).copied().unwrap_or(0);
+            let producer = ProducerFields {
+                id: transaction.producer.id,
+                epoch: transaction.producer.epoch,
+                base_sequence,
+            };
+            writes.push(write_partition(messages, ctx, topic, id, submission.clone(), producer).boxed());
+        }
+        let next: BTreeMap<_, _> =
+            stream::iter(writes).buffer_unordered(CONCURRENT_PARTITIONS).boxed().try_collect().await?;
+        transaction.sequences.extend(next);
+        if let Some(results) = routed.finish(messages).await? {
+            let failure = results.iter().find_map(|result| result.offset.as_ref().err()).cloned();
+            return failure.map_or(Ok(results), Err);
+        }
     }
-    let next: BTreeMap<_, _> =
-        stream::iter(writes).buffer_unordered(CONCURRENT_PARTITIONS).boxed().try_collect().await?;
-    transaction.sequences.extend(next);
-    results(routes, &parts)
 }
 
 /// Returns the partition's next sequence number.
@@ -147,7 +155,13 @@ async fn write_partition(
             .map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
         let attempt =
             |in_doubt: bool| write_batch(messages, ctx, (topic, id), &batch, bytes.clone(), in_doubt);
-        let base = RetryPolicy::IDEMPOTENT.run(ctx.deadline, messages.node.stopping(), attempt).await?;
+        let base = match RetryPolicy::IDEMPOTENT.run(ctx.deadline, messages.node.stopping(), attempt).await {
+            Err(error) if error.is_outdated() => {
+                batch.fail(&error);
+                break;
+            }
+            written => written?,
+        };
         producer.base_sequence =
             producer.next_sequence(i32::try_from(batch.records() - 1).unwrap_or(i32::MAX));
         batch.succeed(base);
@@ -165,14 +179,15 @@ async fn write_batch(
     in_doubt: bool,
 ) -> Result<Option<Offset>, RequestError> {
     let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
-    let written = match messages.writes.append_at_owner(&attempt, &topic.name, id, bytes).await {
-        Ok(written) => written,
-        // The partition would remember this request's own batch, because that is its producer's last.
-        Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
-            return Err(reused());
-        }
-        Err(e) => return Err(e),
-    };
+    let written =
+        match messages.writes.append_at_owner(&attempt, &topic.name, id, bytes, batch.routed_over).await {
+            Ok(written) => written,
+            // The partition would remember this request's own batch, because that is its producer's last.
+            Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
+                return Err(reused());
+            }
+            Err(e) => return Err(e),
+        };
     let base = (written.base_offset.0 >= 0).then_some(written.base_offset);
     if !written.duplicate {
         return Ok(base);

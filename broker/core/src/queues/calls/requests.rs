@@ -9,7 +9,7 @@ use tidemill_types::{GroupName, PartitionId, SessionId, TopicId, restore::GroupO
 use super::{
     changes::Notice,
     responsible::{Queue, Session},
-    wire::{FromClient, Inspected, LastField, Leased, Outcomes},
+    wire::{Inspected, LastField, Leased, Origin, Outcomes},
 };
 use crate::{
     api::{
@@ -206,7 +206,7 @@ declare_requests! {
 
     /// Appends the records whose deduplication keys are new within the window. Returns the offset of each record, and whether
     /// it was a duplicate.
-    Append { partition: PartitionId, window_ms: u64, records: Vec<Record>, from_client: FromClient } -> Vec<(u64, bool)>
+    Append { partition: PartitionId, window_ms: u64, records: Vec<Record>, origin: LastField<Origin> } -> Vec<(u64, bool)>
     where tag = [1], response_tag = [6], target = Owner(partition), repeatable = true
 
     /// Asks whether a consumer group is claimed, and whether it has members or offsets.

@@ -43,6 +43,27 @@ pub(in crate::queues) struct LastField<T>(pub(in crate::queues) T);
 /// Whether the headers before the deduplication key of each record are a client's.
 pub(in crate::queues) type FromClient = LastField<bool>;
 
+/// How the records of a deduplicated write came about. The lowest bit of its number is `from_client`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "u32", into = "u32")]
+pub(in crate::queues) struct Origin {
+    pub(in crate::queues) from_client: bool,
+    /// The number of partitions over which they were routed by key, or 0. It is sent from feature level 20.
+    pub(in crate::queues) routed_over: u32,
+}
+
+impl From<u32> for Origin {
+    fn from(bits: u32) -> Self {
+        Self { from_client: bits & 1 == 1, routed_over: bits >> 1 }
+    }
+}
+
+impl From<Origin> for u32 {
+    fn from(origin: Origin) -> Self {
+        (origin.routed_over << 1) | Self::from(origin.from_client)
+    }
+}
+
 impl<T: Serialize + Default + PartialEq> Serialize for LastField<T> {
     fn serialize<S: serde::Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         if self.0 == T::default() { output.serialize_unit() } else { self.0.serialize(output) }

@@ -164,12 +164,15 @@ fn requests_for_share_groups_keep_their_bytes() {
 #[test]
 fn requests_to_other_targets_keep_their_bytes() {
     let append =
-        Append { partition: PARTITION, window_ms: 7, records: records(), from_client: LastField(false) };
+        Append { partition: PARTITION, window_ms: 7, records: records(), origin: LastField::default() };
     assert_eq!(bytes(append.clone()), [&[1, 8, 5, 7], RECORDS].concat());
-    let marked = Append { from_client: LastField(true), ..append };
+    let marked = Append { origin: LastField(1.into()), ..append };
     assert_eq!(bytes(marked), [&[1, 8, 5, 7], RECORDS, &[1]].concat());
     for (end, from_client) in [(&[][..], false), (&[1], true)] {
-        assert_eq!(Append::decode(&[&[8, 5, 7], RECORDS, end].concat()).unwrap().from_client.0, from_client);
+        assert_eq!(
+            Append::decode(&[&[8, 5, 7], RECORDS, end].concat()).unwrap().origin.0.from_client,
+            from_client
+        );
     }
     assert_eq!(response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
     assert_eq!(

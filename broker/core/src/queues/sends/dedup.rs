@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_fifo::{Lanes, Place};
-use tidemill_partition_log::{PartitionLog, ProduceError, ProduceOutcome};
+use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits, Provenance};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
@@ -24,9 +24,9 @@ use crate::{
     limits,
     memory::{Charge, Pool, Share},
     messages::submission::header_refs,
-    metadata::Topic,
+    metadata::{Topic, growths::outdated},
     queues::{
-        calls::wire::{FromClient, LastField},
+        calls::wire::Origin,
         headers,
         records::{encoded_size, unsigned},
     },
@@ -53,6 +53,8 @@ struct Job {
     records: Vec<(u128, Record)>,
     /// `None` only looks the keys up, and reports the new ones as [`MISSED`].
     provenance: Option<Provenance>,
+    /// The number of partitions over which its records were routed by key, or 0.
+    routed_over: u32,
     bytes: usize,
     reply: oneshot::Sender<Outcome>,
     _charge: Charge,
@@ -89,7 +91,7 @@ impl Sends {
         id: PartitionId,
         window_ms: u64,
         records: Vec<Record>,
-        LastField(from_client): FromClient,
+        Origin { from_client, routed_over }: Origin,
     ) -> Result<Vec<(u64, bool)>, RequestError> {
         let last = records.first().and_then(|record| record.headers.last());
         let is_implicit = last.is_some_and(|key| key.key == headers::IMPLICIT_KEY);
@@ -98,7 +100,7 @@ impl Sends {
         let records =
             records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
         let provenance = if from_client { Provenance::ClientExceptLast } else { Provenance::Broker };
-        self.run_job(ctx, id, (window_ms, is_implicit), records, Some(provenance)).await
+        self.run_job(ctx, id, (window_ms, is_implicit), records, (Some(provenance), routed_over)).await
     }
 
     /// The offset of each key that was appended within `window_ms`.
@@ -110,7 +112,7 @@ impl Sends {
         keys: Vec<u128>,
     ) -> Result<Vec<Option<u64>>, RequestError> {
         let records = keys.into_iter().map(|key| (key, Record::default())).collect();
-        let found = self.run_job(ctx, id, (window_ms, is_implicit), records, None).await?;
+        let found = self.run_job(ctx, id, (window_ms, is_implicit), records, (None, 0)).await?;
         Ok(found.into_iter().map(|(offset, is_known)| is_known.then_some(offset)).collect())
     }
 
@@ -120,7 +122,7 @@ impl Sends {
         id: PartitionId,
         (window_ms, is_implicit): (u64, bool),
         records: Vec<(u128, Record)>,
-        provenance: Option<Provenance>,
+        (provenance, routed_over): (Option<Provenance>, u32),
     ) -> Outcome {
         let name = self
             .metadata
@@ -146,6 +148,7 @@ impl Sends {
             is_implicit,
             records,
             provenance,
+            routed_over,
             bytes,
             reply,
             _charge: charge.await.map_err(|_| busy())?,
@@ -208,7 +211,10 @@ impl Appender {
             let (mut bytes, mut jobs) = (first.bytes, vec![first]);
             while let Ok(job) = inbox.try_recv() {
                 bytes += job.bytes;
-                if bytes > ENTRY_BYTES || job.provenance.is_none() || job.is_implicit != jobs[0].is_implicit {
+                if bytes > ENTRY_BYTES
+                    || job.provenance.is_none()
+                    || (job.is_implicit, job.routed_over) != (jobs[0].is_implicit, jobs[0].routed_over)
+                {
                     next = Some(job);
                     break;
                 }
@@ -218,7 +224,10 @@ impl Appender {
             // A full window must not refuse a request of duplicates because of its neighbours.
             if jobs.len() > 1
                 && shared.as_ref().is_err_and(|e| {
-                    e.has_subcode(Subcode::QUEUE_FULL) || e.is_over_limit() || e.is_read_only()
+                    e.has_subcode(Subcode::QUEUE_FULL)
+                        || e.is_over_limit()
+                        || e.is_read_only()
+                        || e.is_outdated()
                 })
             {
                 for job in jobs {
@@ -336,7 +345,12 @@ impl Appender {
             self.sends.writes.prepare_own_batches(topic, &mut batches)?;
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
             let started = std::time::Instant::now();
-            let written = match append(&self.log, batches).await {
+            let room = self.log.reserve(usize::try_from(bytes).unwrap_or(usize::MAX)).await;
+            // The sender has checked the size of each record. Its key must not make the log refuse it, and its neighbours with it.
+            let room = room.map_err(|e| self.sends.writes.append_error(topic, id, &e))?.without_size_limit();
+            let submit = |is_outdated: bool| (!is_outdated).then(|| self.log.submit(batches, room));
+            let handle = self.sends.metadata.submit_routed(topic, jobs[0].routed_over, submit)?;
+            let written = match handle.ok_or_else(|| outdated(topic))?.await {
                 Ok(written) => written,
                 Err(e) => {
                     let error = self.sends.writes.append_error(topic, id, &e);
@@ -363,12 +377,6 @@ impl Appender {
             .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))
             .collect())
     }
-}
-
-/// The sender has checked the size of each record. Its key must not make the log refuse it, and its neighbours with it.
-async fn append(log: &Arc<PartitionLog>, batches: Vec<Batch>) -> Result<ProduceOutcome, ProduceError> {
-    let room = log.reserve(batches.iter().map(|batch| batch.bytes.len()).sum()).await?;
-    log.submit(batches, room.without_size_limit()).await
 }
 
 /// Encodes records as batches of at most `max_batch` bytes. Only a single record can exceed that, by its key.

@@ -15,6 +15,7 @@ pub(crate) mod keepers;
 mod length;
 mod moves;
 pub(crate) mod once;
+mod partitions;
 mod put;
 mod repeats;
 pub(super) mod routes;

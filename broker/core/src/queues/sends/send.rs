@@ -1,8 +1,6 @@
 //! Sending messages through any broker.
 
-use std::collections::BTreeMap;
-
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY, Options};
 use tidemill_record::HEADER_BYTES;
@@ -25,20 +23,15 @@ use crate::{
     produce::{LengthCheck, trace},
     queues::{
         bounds::{bounded_ms, check_id},
-        calls::{
-            requests::Append,
-            wire::{self, FromClient},
-        },
+        calls::wire::FromClient,
         catalog::{definition::Definition, grants::authorize_sender},
         headers::{self, header},
         receipt::hex,
         records::{encoded_size, signed},
     },
-    routing::{Scoped, with_retry_deadline},
+    routing::with_retry_deadline,
 };
 
-/// One request to a partition's owner takes no further record after this many bytes.
-const APPEND_BYTES: usize = 1 << 20;
 /// Headers of a message, which leaves room for the reserved ones.
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 16;
 
@@ -332,69 +325,12 @@ impl Sends {
         from_client: FromClient,
         check: LengthCheck,
     ) -> Result<Vec<Placed>, RequestError> {
-        let (ctx, topic, window_ms) = (&with_retry_deadline(ctx), scope.topic, scope.length_ms());
+        let (ctx, topic) = (&with_retry_deadline(ctx), scope.topic);
         let _permits = match check {
             LengthCheck::Needed => self.writes.admit_records(topic, &records, None, ctx.deadline).await?,
             LengthCheck::Done => Vec::new(),
         };
-        let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
-        for record in records {
-            let index = scope.route(&record, record.headers.last());
-            routes.push(index);
-            parts.entry(index).or_default().push(record);
-        }
-        let mut writes = Vec::new();
-        for (index, records) in parts {
-            let partition = PartitionId { topic: topic.id, index };
-            writes.push(async move {
-                let results = self.append_in_order(ctx, partition, window_ms, &records, from_client).await;
-                let new = records.iter().zip(&results).filter(|(_, result)| matches!(result, Ok((_, false))));
-                self.messages.write_meter(ctx, topic, index).count_records(new.map(|(record, _)| record));
-                (index, results)
-            });
-        }
-        let mut results: BTreeMap<_, _> =
-            join_all(writes).await.into_iter().map(|(i, r)| (i, r.into_iter())).collect();
-        let place = |index| Some((index, results.get_mut(&index)?.next()?));
-        let placed: Vec<Placed> =
-            routes.into_iter().map(place).collect::<Option<_>>().ok_or_else(wire::unexpected)?;
+        let placed = self.append_routed(ctx, scope, records, from_client).await?;
         total_failure(&placed).map_or(Ok(placed), Err)
-    }
-
-    async fn append_in_order(
-        &self,
-        ctx: &RequestContext,
-        partition: PartitionId,
-        window_ms: u64,
-        records: &[Record],
-        from_client: FromClient,
-    ) -> Vec<Result<(u64, bool), RequestError>> {
-        let mut results = Vec::with_capacity(records.len());
-        while results.len() < records.len() {
-            let (rest, mut bytes) = (&records[results.len()..], 0);
-            let fitting = rest.iter().take_while(|record| {
-                bytes += encoded_size(record);
-                bytes <= APPEND_BYTES
-            });
-            let part = &rest[..fitting.count().max(1)];
-            let error = match self
-                .calls
-                .call_responsible(ctx, || {
-                    Scoped((), Append { partition, window_ms, records: part.to_vec(), from_client })
-                })
-                .await
-            {
-                Ok(placed) if placed.len() == part.len() => {
-                    results.extend(placed.into_iter().map(Ok));
-                    continue;
-                }
-                Ok(_) => wire::unexpected(),
-                Err(error) => error,
-            };
-            let unsent = format!("the record was not written, because an earlier one failed: {error}");
-            results.resize(results.len() + part.len(), Err(error));
-            results.resize(records.len(), Err(RequestError::new(ErrorCode::NotWritten, unsent)));
-        }
-        results
     }
 }

@@ -149,6 +149,8 @@ impl State {
         more(w.partitions - old.partitions, room)?;
         let topic = self.changed_topic(&old, Some(w.partitions), Some(&w.config), out)?;
         *room -= w.partitions - old.partitions;
+        // A growth has changed it.
+        let had = self.control_or_new(old.id);
         let mut control = TopicControl { claim: w.claim.clone(), tombstone: None, ..had.clone() };
         let done = if undelete {
             TopicDone::Undeleted

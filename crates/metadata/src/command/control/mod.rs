@@ -7,6 +7,7 @@ mod client_access;
 mod epoch;
 mod feature;
 mod listeners;
+mod marks;
 mod node;
 mod purge;
 mod restart;
@@ -15,7 +16,7 @@ mod time;
 mod tombstone;
 
 use tidemill_types::meta::{Change, ControlAction, ControlCommand, ControlReply, Rejection};
-use tidemill_types::{TopicControl, TopicId, Version};
+use tidemill_types::{TopicControl, TopicId, Version, growth::Growths};
 
 pub(crate) use self::apply_topics::check_claim;
 use crate::State;
@@ -86,6 +87,7 @@ impl State {
             }
             ControlAction::LowerTime { wall_ms } => self.lower_time(*wall_ms, out),
             ControlAction::SetClientAccess { from, to } => self.set_client_access(*from, *to),
+            ControlAction::ChangeMarks { topic, change } => self.change_marks(*topic, change, out),
             ControlAction::ChangeSchemas(change) => self.change_schemas(change),
             ControlAction::PutUser(user) => self.put_user(user),
             ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),
@@ -94,7 +96,13 @@ impl State {
 
     /// What a topic's control record is, or would be as its first.
     pub(crate) fn control_or_new(&self, topic: TopicId) -> TopicControl {
-        let none = TopicControl { topic, version: Version(0), claim: None, tombstone: None };
+        let none = TopicControl {
+            topic,
+            version: Version(0),
+            claim: None,
+            tombstone: None,
+            growths: Growths::default(),
+        };
         self.topic_control(topic).cloned().unwrap_or(none)
     }
 }

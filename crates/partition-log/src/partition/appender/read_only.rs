@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tidemill_types::Offset;
+
 use super::{Appender, state::State};
 use crate::{FetchError, FinalEnd, LogState, ProduceError, WriteMode};
 
@@ -34,6 +36,17 @@ impl Appender {
             }
             progress.await;
         }
+    }
+
+    pub(in crate::partition) async fn submitted_end(&self) -> Option<Offset> {
+        let end = {
+            let state = self.state.lock();
+            (state.phase == LogState::Serving).then_some(state.sequenced.next_offset)?
+        };
+        let is_durable = || self.tail.high_watermark() >= end;
+        self.wait_for_phase(|phase| is_durable() || matches!(phase, LogState::Closed | LogState::Dropped))
+            .await;
+        is_durable().then_some(end)
     }
 
     /// The end, if the log takes no records and everything that has offsets is durable.

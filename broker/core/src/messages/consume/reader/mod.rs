@@ -23,6 +23,7 @@ use super::{
     demand::{check_stall, closed},
     failures::Failures,
     fetch::{FetchTerms, Fetched, Wanted, fetch},
+    marks::{Checked, Marks},
     member::{Held, Membership},
     options::Options,
     pace::Pace,
@@ -56,6 +57,7 @@ enum Event {
     Fetched(Target, Vec<Wanted>, Result<Fetched, RequestError>),
     Started(u64, Vec<(Grant, Offset)>),
     Committed(u64, Vec<(PartitionId, Offset)>),
+    Checked(Checked),
 }
 
 pub(super) struct Reader {
@@ -69,6 +71,9 @@ pub(super) struct Reader {
     membership: Membership,
     holding: watch::Sender<Held>,
     topics: FollowedTopics,
+    marks: Marks,
+    /// When a commit was last seen to advance.
+    committed_at: Instant,
     started: Option<oneshot::Sender<()>>,
 
     demand: Option<Demand>,
@@ -105,6 +110,8 @@ impl Reader {
     ) -> Self {
         Self {
             topics: FollowedTopics::new(&messages.metadata, &options),
+            marks: Marks::new(options.join.as_ref().map(|join| join.group.clone()), false),
+            committed_at: Instant::now(),
             messages,
             ctx,
             pace: options.pace(Instant::now()),
@@ -170,6 +177,7 @@ impl Reader {
             if let Err(error) = handled.and_then(|()| self.step_renewal()).and_then(|()| self.respond()) {
                 return error;
             }
+            self.pass_marks();
             if self.wants_records() {
                 self.start_fetches();
             }
@@ -214,6 +222,13 @@ impl Reader {
             self.report_held();
         }
         self.find_starts();
+        self.marks.learn(&self.messages.metadata, self.positions.readable().map(|(id, _)| id));
+        // It may commit only after so many records, and get no more. A rebalance would not wait longer for it either.
+        if self.marks.is_waiting()
+            && self.sent_at.max(self.committed_at).elapsed() >= self.options.revoke_timeout
+        {
+            self.positions.assume_finished();
+        }
         let pressure = self.messages.consume_budget.is_exhausted();
         if pressure && self.sent_at.elapsed() > TICK {
             // They are fetched again when the client is ready for them.
@@ -223,6 +238,15 @@ impl Reader {
             check_stall(self.sent_at.elapsed(), pressure)?;
         }
         Ok(())
+    }
+
+    /// The client handles its responses in order. So a stream that has all partitions of a topic need not wait for commits.
+    fn pass_marks(&mut self) {
+        let positions = &self.positions;
+        self.marks.advance(|id, mark| positions.next(id) >= Some(mark));
+        let check =
+            self.marks.check(&self.messages, &self.ctx, |topic, count| positions.finished(topic, count));
+        self.requests.extend(check.map(|check| check.map(Event::Checked).boxed()));
     }
 
     fn is_renewing(&self) -> bool {
@@ -239,6 +263,7 @@ impl Reader {
             Event::Fetched(target, wanted, fetched) => {
                 self.fetching.remove(&target);
                 let Fetched { chunks, charge, failed, .. } = fetched?;
+                self.marks.learn(&self.messages.metadata, chunks.iter().map(|chunk| chunk.id));
                 self.chunks.extend(chunks.into_iter().map(|chunk| (chunk, charge.clone())));
                 self.failed.extend(failed.iter().map(|(id, _)| *id));
                 if self.options.report_failures {
@@ -249,9 +274,12 @@ impl Reader {
                 self.starting = false;
                 if generation == self.membership.generation && !starts.is_empty() {
                     starts.into_iter().for_each(|(grant, offset)| self.positions.start(grant, offset));
+                    self.marks.learn(&self.messages.metadata, self.positions.readable().map(|(id, _)| id));
+                    self.marks.restart();
                     self.find_starts();
                 }
             }
+            Event::Checked(checked) => self.marks.on_checked(checked),
             Event::Committed(generation, offsets) => {
                 (self.polling, self.polled_at) = (false, Instant::now());
                 self.poll_delay = self.poll_backoff.next_delay();
@@ -259,6 +287,7 @@ impl Reader {
                 if generation == self.membership.generation
                     && let Some(progress) = self.positions.committed(&offsets, release_at)
                 {
+                    self.committed_at = self.polled_at;
                     self.pace.committed(progress, self.positions.uncommitted_records(), self.polled_at);
                     if let Some(renewal) = &mut self.renewal {
                         renewal.committed(self.polled_at);
@@ -316,7 +345,11 @@ impl Reader {
     fn start_fetches(&mut self) {
         let mut names: BTreeMap<TopicId, Option<Arc<str>>> = BTreeMap::new();
         let mut by_owner: BTreeMap<Target, Vec<Wanted>> = BTreeMap::new();
-        for (id, offset) in self.positions.readable().filter(|(id, _)| !self.failed.contains(id)) {
+        for (id, offset) in self
+            .positions
+            .readable()
+            .filter(|(id, at)| !self.failed.contains(id) && !self.marks.holds(*id, *at))
+        {
             let name = names
                 .entry(id.topic)
                 .or_insert_with(|| self.messages.metadata.live_topic_name(id.topic).map(Into::into));

@@ -46,8 +46,11 @@ impl Reader {
         let mut response = Consumed::default();
         while let Some((mut chunk, charge)) = self.chunks.pop_front() {
             // The partition may have been revoked, or read through another owner, since the fetch.
-            if self.positions.next(chunk.id) != Some(chunk.next) {
+            if self.positions.next(chunk.id) != Some(chunk.next) || self.marks.holds(chunk.id, chunk.next) {
                 continue;
+            }
+            if let Some(limit) = self.marks.limit(chunk.id) {
+                chunk.stop_at(limit);
             }
             let before = chunk.next;
             let (part, bytes, stop) = chunk.take(&mut room);

@@ -126,6 +126,10 @@ impl StreamOptions {
         grants.retain(|(id, _)| self.partitions.is_empty() || self.partitions.contains(&id.index));
         grants
     }
+
+    pub(super) fn names_partitions(&self) -> bool {
+        !self.partitions.is_empty()
+    }
 }
 
 fn give_up_rule(start: &ConsumeStreamStart) -> Result<GiveUp, RequestError> {

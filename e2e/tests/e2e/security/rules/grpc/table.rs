@@ -144,6 +144,7 @@ fn groups() -> Vec<Rule> {
     vec![
         rule("v1.Groups/FindCoordinator", &["describe:group:g"], Succeeds, &v1::FindCoordinatorRequest { group: "g".into() }),
         rule("v1.Groups/CommitOffsets", &["read:group:g", "read:topic:orders"], Succeeds, &v1::CommitOffsetsRequest { group: "g".into(), offsets: offsets(), ..Default::default() }),
+        rule("v1.Groups/CheckMarks", &["read:group:g", "read:topic:orders"], Succeeds, &v1::CheckMarksRequest { group: "g".into(), topic: "orders".into(), ..Default::default() }),
         rule("v1.Groups/FetchOffsets", &["describe:group:g", "describe:topic:orders"], Succeeds, &v1::FetchOffsetsRequest { group: "g".into(), partitions: vec![partition], ..Default::default() }),
         rule("v1.Groups/ResetOffsets", &["read:group:g", "read:topic:orders"], Succeeds, &v1::ResetOffsetsRequest { group: "g".into(), to: Some(To::Earliest(true)), execute: true, ..Default::default() }),
         rule("v1.Groups/SetGroupPaused", &["manage:group:g"], Passes, &v1::SetGroupPausedRequest { group: "g".into(), paused: false }),

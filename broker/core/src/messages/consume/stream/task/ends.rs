@@ -45,7 +45,9 @@ impl StreamTask {
                 .assignments
                 .slots()
                 .any(|(_, slot)| !slot.is_at_end() && !self.assignments.wants_fetch(slot));
-        if self.demand.is_none() || is_full {
+        let awaits_client =
+            self.marks.is_waiting() && self.assignments.slots().any(|(_, slot)| slot.has_unprocessed());
+        if self.demand.is_none() || is_full || awaits_client {
             self.advanced_at = now;
         }
         if now < self.advanced_at + MAX_STALL {

@@ -83,6 +83,8 @@ impl StreamTask {
                     self.assignments.suspect(crashes);
                 }
             }
+            self.marks.learn(&self.messages.metadata, self.assignments.slots().map(|(id, _)| id));
+            self.marks.restart();
             if self.transform.is_some() {
                 self.assignments.commit_by(Instant::now());
             }
@@ -105,7 +107,11 @@ impl StreamTask {
         let mut names: BTreeMap<TopicId, Option<Arc<str>>> = BTreeMap::new();
         let mut lanes: BTreeMap<FetchLane, Vec<Candidate>> = BTreeMap::new();
         for (id, slot) in self.assignments.slots() {
-            if !self.assignments.wants_fetch(slot) || fetched.contains(&id) || self.failed.contains(&id) {
+            if !self.assignments.wants_fetch(slot)
+                || fetched.contains(&id)
+                || self.failed.contains(&id)
+                || self.marks.holds(id, slot.next)
+            {
                 continue;
             }
             let name = names
@@ -166,6 +172,7 @@ impl StreamTask {
             let is_readable = if lane.is_backlog { !read.is_empty() } else { read.contains(id) };
             self.assignments.set_behind(*id, is_readable && behind.contains(id));
         }
+        self.marks.learn(&self.messages.metadata, read.iter().copied());
         for chunk in chunks {
             self.undelivered.push(Undelivered { chunk, charge: charge.clone(), lane: lane.clone() });
         }

@@ -4,6 +4,7 @@ mod commits;
 mod dead_letters;
 mod ends;
 mod fetches;
+mod marks;
 mod respond;
 mod resumable;
 mod transform;
@@ -50,6 +51,7 @@ use crate::{
             demand::check_stall,
             failures::Failures,
             fetch::{Fetched, Wanted},
+            marks::{Checked, Marks},
             member::{Held, Membership},
             positions::Grant,
             renewal::Renewal,
@@ -65,6 +67,7 @@ enum Event {
     /// The generation of the membership, and the starts that were found for it.
     Started(u64, Vec<Start>),
     Fetched(FetchLane, Vec<Wanted>, Result<Fetched, RequestError>),
+    Checked(Checked),
     /// A long poll has made way for another.
     Replaced,
     /// Each offset with its error, if it has one.
@@ -84,6 +87,7 @@ pub(super) struct StreamTask {
     dead_letters: Arc<dyn DeadLetterWriter>,
     assignments: Assignments,
     topics: FollowedTopics,
+    marks: Marks,
     membership: Membership,
     holding: watch::Sender<Held>,
     reporting: watch::Sender<Option<HandlerReport>>,
@@ -158,6 +162,10 @@ impl StreamTask {
         }
         Self {
             topics: FollowedTopics::new(&messages.metadata, &options.consume),
+            marks: Marks::new(
+                options.consume.join.as_ref().map(|join| join.group.clone()),
+                options.names_partitions(),
+            ),
             messages,
             ctx,
             options: Arc::new(options),
@@ -233,6 +241,7 @@ impl StreamTask {
             }
             self.start_commit();
             self.report_held();
+            self.pass_marks();
             self.respond()?;
             if self.options.until_end && self.assignments.is_complete() {
                 return Ok(End::Closed);
@@ -288,6 +297,9 @@ impl StreamTask {
         let (now, now_ms) = (Instant::now(), self.messages.node.now_ms());
         for (i, update) in request.updates.iter().enumerate() {
             self.assignments.update(i, update, now, now_ms)?;
+            if update.seek.is_some() {
+                self.marks.restart();
+            }
         }
         self.after_request(request.commit_now);
         Ok(())
@@ -305,6 +317,10 @@ impl StreamTask {
         match event {
             Event::Started(generation, starts) => self.on_started(generation, starts),
             Event::Fetched(lane, wanted, fetched) => self.on_fetched(&lane, &wanted, fetched?),
+            Event::Checked(checked) => {
+                self.marks.on_checked(checked);
+                self.needs_plan = true;
+            }
             Event::Replaced => {}
             Event::Committed(results) => self.on_committed(results)?,
             Event::DeadLetter(assignment, written) => self.on_dead_letter(assignment, written),
@@ -319,6 +335,7 @@ impl StreamTask {
         self.failed.clear();
         self.needs_plan = true;
         self.follow_topics()?;
+        self.marks.learn(&self.messages.metadata, self.assignments.slots().map(|(id, _)| id));
         self.check_end_is_reachable(now)?;
         self.assignments.expire(now);
         self.find_starts();

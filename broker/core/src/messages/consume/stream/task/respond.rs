@@ -111,8 +111,8 @@ impl StreamTask {
                 continue;
             };
             let isolated = self.assignments.is_isolating();
-            if isolated && next.chunk.stored_bytes() > 0 {
-                // It is fetched again as records.
+            if (isolated && next.chunk.stored_bytes() > 0) || self.marks.holds(id, slot.next) {
+                // It is fetched again as records, or once the marks are passed.
                 self.assignments.set_behind(id, true);
                 continue;
             }
@@ -123,7 +123,7 @@ impl StreamTask {
             }
             let (assignment, rewinds, is_idle) = (slot.id, slot.rewinds, slot.next == slot.processed);
             let dead_letter = slot.set_aside.map(|(offset, _)| offset).filter(|offset| *offset > slot.next);
-            if let Some(end) = slot.end.or(dead_letter) {
+            if let Some(end) = slot.end.or(dead_letter).into_iter().chain(self.marks.limit(id)).min() {
                 next.chunk.stop_at(end);
             }
             let records = if isolated { 1 } else { usize::MAX };
