@@ -155,6 +155,8 @@ reasons! {
         "Records that a consumer group has not read have used 80% of their retention time or size.";
     GroupLostRecords: Warning, 0, "docs/guides/stuck-applications.md#retention-overtakes-a-group",
         "Records were deleted before a consumer group read them, and the group has not continued since.";
+    GroupWaitsAtMarks: Warning, 60, "docs/guides/stuck-applications.md#a-group-waits-after-partitions-were-added",
+        "A topic has grown, and a consumer group gets no newer records until it has finished the older ones of every partition.";
     NodeHoldsAckQuorum: Warning, 0, "docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum",
         "One node holds an ack quorum of bookies, so losing it can lose records.";
     ZoneHoldsAckQuorum: Warning, 0, "docs/ops/kubernetes/conditions.md#one-node-or-zone-holds-a-quorum",
