@@ -1025,6 +1025,15 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillConsumptionPaused
+        annotations:
+          runbook_url: docs/guides/stuck-applications.md#pause-a-group-or-queue
+          summary: The group or queue {{ $labels.group }} has been paused for an hour.
+        expr: max by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_paused)
+          > 0
+        for: 1h
+        labels:
+          severity: warning
       - alert: TidemillGroupNearRetention
         annotations:
           runbook_url: docs/guides/stuck-applications.md#retention-overtakes-a-group
