@@ -157,7 +157,7 @@ impl Offload {
 
     pub(super) async fn committed_offsets(&self) -> Result<Vec<GroupOffsets>, RequestError> {
         // They might be in neither the coordinators' responses nor the later snapshot.
-        if self.groups.is_restoring() {
+        if self.groups.restoring.is_pending() {
             return Err(RequestError::not_ready("committed offsets are being restored"));
         }
         let ctx = RequestContext::system(Deadline::within(OFFSETS_TIMEOUT));

@@ -80,7 +80,7 @@ pub(super) async fn run(
 pub(crate) async fn store_offsets(recovery: Arc<Recovery>) {
     let task = recovery.offload.node.background().task("restored offsets").every(RETRY_DELAY);
     let round = || async {
-        if !recovery.offload.groups.is_restoring() {
+        if !recovery.offload.groups.restoring.is_pending() {
             return Ok(Next::Done);
         }
         store_pending(&recovery).await.map(|()| Next::Interval)
@@ -102,7 +102,7 @@ async fn store_pending(recovery: &Recovery) -> Result<(), RequestError> {
     let offload = &recovery.offload;
     let pending =
         offload.metadata.client().pending_offsets().await.map_err(|e| RequestError::quorum(ACTION, &e))?;
-    offload.groups.set_restoring(pending.iter().map(|g| g.group.clone()).collect());
+    offload.groups.restoring.set(pending.iter().map(|g| g.group.clone()).collect());
     for groups in pending.chunks(MAX_BATCH) {
         let results = join_all(groups.iter().map(|group| store(recovery, group))).await;
         // The others have their coordinator on another broker, or none yet.

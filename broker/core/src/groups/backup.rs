@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, Effects, Reset};
 use tidemill_types::{
-    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId, mirror,
+    Epoch, OFFSETS_TOPIC, Offset, PartitionId, TopicId, mirror,
     restore::{GroupOffsets, SavedOffset},
 };
 
@@ -51,7 +51,7 @@ impl Groups {
         id: PartitionId,
         topics: BTreeSet<TopicId>,
     ) -> Result<Vec<GroupOffsets>, RequestError> {
-        if self.is_restoring() {
+        if self.restoring.is_pending() {
             return Err(RequestError::not_ready("the positions of groups are being restored"));
         }
         let deadline = ctx.deadline.at_most(TIMEOUT);
@@ -91,24 +91,6 @@ impl Groups {
             tracing::error!(group = %saved.group, %error, "the group's committed offsets cannot be restored");
         }
         Ok(())
-    }
-
-    /// Fails while a group's restored offsets, or a queue's restored state, are not stored yet.
-    pub(crate) fn check_restored(&self, group: &GroupName) -> Result<(), RequestError> {
-        if self.restoring.lock().contains(group) {
-            return Err(RequestError::not_ready("the group's position is being restored"));
-        }
-        Ok(())
-    }
-
-    /// Whether any group still waits for its restored offsets.
-    pub(crate) fn is_restoring(&self) -> bool {
-        !self.restoring.lock().is_empty()
-    }
-
-    /// Replaces the set of groups that wait for their restored offsets.
-    pub(crate) fn set_restoring(&self, groups: BTreeSet<GroupName>) {
-        *self.restoring.lock() = groups;
     }
 
     pub(super) async fn local_coordinator(

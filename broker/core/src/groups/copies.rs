@@ -30,7 +30,7 @@ impl Groups {
     ) -> BoxFuture<'_, Result<Behind, RequestError>> {
         Box::pin(async move {
             for (group, _) in &groups {
-                self.check_restored(group)?;
+                self.restoring.check(group)?;
                 if self.partition_of(group) != Some(coordinator) {
                     return Err(RequestError::not_ready(
                         "its view of the offsets topic differs from the sender's",

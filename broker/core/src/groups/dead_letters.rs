@@ -34,10 +34,21 @@ impl Reach {
     }
 }
 
+/// The failing records and the counts of dead letters of the groups that this broker coordinates.
+pub(crate) struct DeadLetters<'a> {
+    groups: &'a Groups,
+}
+
 impl Groups {
+    pub(crate) fn dead_letters(&self) -> DeadLetters<'_> {
+        DeadLetters { groups: self }
+    }
+}
+
+impl DeadLetters<'_> {
     /// The [`Reach`] of a group that this broker coordinates.
     pub(crate) async fn reach(&self, ctx: &RequestContext, group: &GroupName) -> Result<Reach, RequestError> {
-        self.query_group(ctx, group, |c, name| c.group(name).map_or(Reach::Unknown, Reach::of)).await
+        self.groups.query_group(ctx, group, |c, name| c.group(name).map_or(Reach::Unknown, Reach::of)).await
     }
 
     /// The record on which a group that this broker coordinates fails in a partition, with its last error.
@@ -47,15 +58,17 @@ impl Groups {
         group: &GroupName,
         partition: PartitionId,
     ) -> Result<Option<(FailingRecord, String)>, RequestError> {
-        self.query_group(ctx, group, move |c, name| {
-            let reported = c.reports(name).into_values().flat_map(|report| report.partitions);
-            let failures = reported.filter(|p| p.id == partition).find_map(|p| p.failures);
-            let (record, failures) = (c.group(name)?.note(partition).failing?, failures.unwrap_or_default());
-            // The stored count stops early.
-            let count = record.failures.max(u32::try_from(failures.count).unwrap_or(u32::MAX));
-            Some((FailingRecord { failures: count, ..record }, failures.last_error))
-        })
-        .await
+        self.groups
+            .query_group(ctx, group, move |c, name| {
+                let reported = c.reports(name).into_values().flat_map(|report| report.partitions);
+                let failures = reported.filter(|p| p.id == partition).find_map(|p| p.failures);
+                let (record, failures) =
+                    (c.group(name)?.note(partition).failing?, failures.unwrap_or_default());
+                // The stored count stops early.
+                let count = record.failures.max(u32::try_from(failures.count).unwrap_or(u32::MAX));
+                Some((FailingRecord { failures: count, ..record }, failures.last_error))
+            })
+            .await
     }
 
     /// Makes the group's consumers skip its failing record, whose dead letter is written.
@@ -66,7 +79,7 @@ impl Groups {
         (partition, offset): (PartitionId, i64),
     ) -> Result<(), RequestError> {
         let name = group.clone();
-        self.update_group(ctx, group, move |c, _| c.note_dead_letter(&name, partition, offset)).await
+        self.groups.update_group(ctx, group, move |c, _| c.note_dead_letter(&name, partition, offset)).await
     }
 
     /// Notes that records which were redriven to the group wait before the present ends of these partitions.
@@ -77,29 +90,29 @@ impl Groups {
         partitions: Vec<PartitionId>,
     ) -> Result<(), RequestError> {
         let (name, mut ends) = (group.clone(), Vec::new());
-        for (id, range) in partitions.iter().zip(self.reads.partition_ranges(ctx, &partitions).await) {
+        for (id, range) in partitions.iter().zip(self.groups.reads.partition_ranges(ctx, &partitions).await) {
             ends.push((*id, range?.1.0));
         }
-        self.update_group(ctx, group, move |c, _| c.note_redriven(&name, &ends)).await
+        self.groups.update_group(ctx, group, move |c, _| c.note_redriven(&name, &ends)).await
     }
 
     /// Counts a dead letter that a group has written to `topic`. It fails unless this broker coordinates the group.
-    pub(crate) async fn count_dead_letter(
+    pub(crate) async fn count(
         &self,
         ctx: &RequestContext,
         group: &GroupName,
         topic: &str,
     ) -> Result<(), RequestError> {
-        self.coordinator(group, ctx.deadline).await?;
-        self.node.metrics().group_dead_letters.count(group, topic);
+        self.groups.coordinator(group, ctx.deadline).await?;
+        self.groups.node.metrics().group_dead_letters.count(group, topic);
         Ok(())
     }
 
     /// Forgets the counts of the groups that have expired or moved to another broker.
-    pub(super) async fn prune_dead_letter_counts(&self) {
-        let counts = &self.node.metrics().group_dead_letters;
+    pub(super) async fn prune_counts(&self) {
+        let counts = &self.groups.node.metrics().group_dead_letters;
         let mut gone = counts.groups();
-        for (_, handle) in self.coordinators.all() {
+        for (_, handle) in self.groups.coordinators.all() {
             if gone.is_empty() {
                 return;
             }

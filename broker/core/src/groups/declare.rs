@@ -58,8 +58,7 @@ impl Groups {
         let audit = ctx.audit(Change::group("delete group", group).expected(exists)).await;
         audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await).await?;
         self.node.metrics().group_dead_letters.forget(group);
-        self.losses.lock().forget(group);
-        self.overtaken.lock().remove(group);
+        self.retention.forget(group);
         Ok(())
     }
 

@@ -78,7 +78,7 @@ impl Groups {
         group: &GroupName,
         deadline: Deadline,
     ) -> Result<Handle<GroupMachine>, RequestError> {
-        self.check_restored(group)?;
+        self.restoring.check(group)?;
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, id) = self.offsets_partition(group, deadline).await?;
         self.local_coordinator(&topic, id, deadline).await

@@ -36,7 +36,7 @@ pub(crate) async fn watch(groups: Arc<Groups>) {
 
 async fn update(groups: &Groups) {
     groups.stalls.lock().prune();
-    groups.prune_dead_letter_counts().await;
+    groups.dead_letters().prune_counts().await;
     let most = usize::try_from(groups.node.config().group_lag_series).unwrap_or(usize::MAX);
     groups.export_pauses(most);
     if most == 0 {
@@ -81,7 +81,7 @@ async fn update(groups: &Groups) {
         ))
     });
     groups.node.metrics().lag.replace(series.collect(), omitted);
-    Box::pin(groups.check_retention(ranges)).await;
+    Box::pin(super::retention::check(groups, ranges)).await;
 }
 
 fn update_stalls(

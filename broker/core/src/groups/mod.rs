@@ -28,6 +28,7 @@ mod positions;
 mod readers;
 mod records;
 mod reset;
+mod restoring;
 pub(crate) mod retention;
 mod routed;
 mod session_timeout;
@@ -40,10 +41,7 @@ pub(crate) mod test_support;
 mod usage;
 mod view;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_types::GroupName;
@@ -63,37 +61,34 @@ pub struct Groups {
     router: Arc<Router>,
     reads: Arc<Reads>,
     coordinators: Coordinators<GroupMachine>,
-    /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
-    restoring: Mutex<BTreeSet<GroupName>>,
+    pub(crate) restoring: restoring::Restoring,
     latest_lags: Mutex<lag::TopicLags>,
     /// The lags at the last two updates of the metric, the older ones first.
     partition_lags: Mutex<[lag::PartitionLags; 2]>,
     stalls: Mutex<stalls::Stalls>,
     /// The groups that were stuck at the last update of the metric.
     stuck: Mutex<Vec<StuckApplication>>,
-    losses: Mutex<overtaking::Losses>,
-    horizons: Mutex<retention::Horizons>,
-    overtaken: Mutex<BTreeMap<GroupName, retention::Overtaken>>,
+    /// Shared with `retention`, because the description of a group is a sample too.
+    losses: Arc<Mutex<overtaking::Losses>>,
+    pub(crate) retention: retention::RetentionWatch,
     /// How far the members of groups at a growth's marks have come.
     reports: Mutex<marks::Reports>,
 }
 
 impl Groups {
-    pub(crate) fn new(
-        Common { node, metadata, ownership, router }: Common,
-        reads: Arc<Reads>,
-        restoring: BTreeSet<GroupName>,
-    ) -> Self {
+    pub(crate) fn new(common: Common, reads: Arc<Reads>, restoring: BTreeSet<GroupName>) -> Self {
+        let losses = Arc::new(Mutex::new(overtaking::Losses::default()));
+        let retention = retention::RetentionWatch::new(common.clone(), Arc::clone(&losses));
+        let Common { node, metadata, ownership, router } = common;
         Self {
             coordinators: Coordinators::default(),
-            restoring: Mutex::new(restoring),
+            restoring: restoring::Restoring::new(restoring),
             latest_lags: Mutex::default(),
             partition_lags: Mutex::default(),
             stalls: Mutex::default(),
             stuck: Mutex::default(),
-            losses: Mutex::default(),
-            horizons: Mutex::default(),
-            overtaken: Mutex::default(),
+            losses,
+            retention,
             reports: Mutex::default(),
             node,
             metadata,

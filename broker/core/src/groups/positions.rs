@@ -19,7 +19,7 @@ impl Groups {
         topics: BTreeSet<TopicId>,
         after: Option<(GroupName, PartitionId)>,
     ) -> Result<Vec<JobPosition>, RequestError> {
-        if self.is_restoring() {
+        if self.restoring.is_pending() {
             return Err(RequestError::not_ready("the groups' positions are being restored"));
         }
         let topic = self.metadata.topic(OFFSETS_TOPIC)?;

@@ -2,11 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream};
+use parking_lot::Mutex;
 use tidemill_types::{GroupName, Offset, PartitionId};
 use tokio::time::Instant;
 
@@ -14,14 +16,18 @@ use super::{
     Groups,
     lag::lag,
     machine::GroupMachine,
-    overtaking::{MAX_PARTITIONS, Position, Seen},
+    overtaking::{Losses, MAX_PARTITIONS, Position, Seen},
 };
 use crate::{
     access::RequestContext,
+    common::Common,
     deadline::Deadline,
     error::RequestError,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
     peers::{Forwarded, Service},
-    routing::{AnyBroker, Scoped, declare_requests},
+    routing::{AnyBroker, Router, Scoped, declare_requests},
 };
 
 /// The first byte of this request among those of [`Service::Statistics`].
@@ -34,7 +40,7 @@ const AT_ONCE: usize = 16;
 const MAX_HORIZON_AGE: Duration = Duration::from_mins(2);
 
 /// For each partition, the offset before which retention deletes soon, and until when that is reused.
-pub(super) type Horizons = BTreeMap<PartitionId, (Offset, Instant)>;
+type Horizons = BTreeMap<PartitionId, (Offset, Instant)>;
 
 /// A group whose unread records are deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,14 +51,25 @@ pub(crate) struct Overtaken {
     pub(crate) gap: u64,
 }
 
+/// What retention has taken from this broker's groups, and what it takes next.
+pub(crate) struct RetentionWatch {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    losses: Arc<Mutex<Losses>>,
+    horizons: Mutex<Horizons>,
+    overtaken: Mutex<BTreeMap<GroupName, Overtaken>>,
+}
+
 declare_requests! {
     service = Service::Statistics, scope_tag = [HORIZONS_TAG];
-    pub(super) fn dispatch(groups: &Groups, ctx, scope: ());
+    pub(super) fn dispatch(watch: &RetentionWatch, ctx, scope: ());
 
     /// Asks the owner of partitions before which offset retention deletes soon. It leaves out those that it cannot examine in time.
     AskHorizons { partitions: Vec<PartitionId> } -> Vec<(PartitionId, Offset)>
     where tag = [0], target = AnyBroker, repeatable = true
-    { Ok(groups.own_horizons(partitions).await) }
+    { Ok(watch.own_horizons(partitions).await) }
 }
 
 /// The unread records before `horizon`.
@@ -69,7 +86,50 @@ fn positions(machine: &GroupMachine, most: usize) -> Vec<(GroupName, PartitionId
     all.take(most).collect()
 }
 
+/// Checks all groups here. `ranges` has the partitions that the caller has already looked up.
+pub(super) async fn check(groups: &Groups, mut ranges: BTreeMap<PartitionId, (Offset, Offset)>) {
+    let mut all = Vec::new();
+    for (_, handle) in groups.coordinators.all().into_iter().filter(|(_, handle)| handle.is_serving()) {
+        let most = MAX_PARTITIONS - all.len();
+        // A coordinator that does not respond is moving, and its new owner checks these groups.
+        all.extend(
+            handle.query(Deadline::within(TIMEOUT), move |m| positions(m, most)).await.unwrap_or_default(),
+        );
+    }
+    all.retain(|(_, id, _)| groups.retention.deletes_records(*id));
+    let missing = all.iter().map(|(_, id, _)| *id).filter(|id| !ranges.contains_key(id)).collect();
+    ranges.extend(groups.log_ranges(missing, TIMEOUT).await);
+    groups.retention.observe(all, &ranges).await;
+}
+
 impl Groups {
+    /// See [`RetentionWatch::deletes_records`].
+    pub(super) fn deletes_records(&self, id: PartitionId) -> bool {
+        self.retention.deletes_records(id)
+    }
+
+    /// See [`RetentionWatch::recent_horizons`].
+    pub(super) async fn recent_horizons(&self, ids: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Offset> {
+        self.retention.recent_horizons(ids).await
+    }
+}
+
+impl RetentionWatch {
+    pub(super) fn new(
+        Common { node, metadata, ownership, router }: Common,
+        losses: Arc<Mutex<Losses>>,
+    ) -> Self {
+        Self {
+            node,
+            metadata,
+            ownership,
+            router,
+            losses,
+            horizons: Mutex::default(),
+            overtaken: Mutex::default(),
+        }
+    }
+
     /// Starts another broker's request, which is encoded after [`HORIZONS_TAG`].
     pub(crate) fn serve_horizons<'a>(
         &'a self,
@@ -90,22 +150,18 @@ impl Groups {
         table.topic(id.topic).is_some_and(|topic| topic.config.cleanup.policy.deletes())
     }
 
-    /// Checks all groups here. `ranges` has the partitions that the caller has already looked up.
-    pub(super) async fn check_retention(&self, mut ranges: BTreeMap<PartitionId, (Offset, Offset)>) {
-        let mut all = Vec::new();
-        for (_, handle) in self.coordinators.all().into_iter().filter(|(_, handle)| handle.is_serving()) {
-            let most = MAX_PARTITIONS - all.len();
-            // A coordinator that does not respond is moving, and its new owner checks these groups.
-            all.extend(
-                handle
-                    .query(Deadline::within(TIMEOUT), move |m| positions(m, most))
-                    .await
-                    .unwrap_or_default(),
-            );
-        }
-        all.retain(|(_, id, _)| self.deletes_records(*id));
-        let missing = all.iter().map(|(_, id, _)| *id).filter(|id| !ranges.contains_key(id)).collect();
-        ranges.extend(self.log_ranges(missing, TIMEOUT).await);
+    /// Forgets a group that was deleted.
+    pub(super) fn forget(&self, group: &GroupName) {
+        self.losses.lock().forget(group);
+        self.overtaken.lock().remove(group);
+    }
+
+    /// Compares the positions of all groups here with the starts and ends of their partitions.
+    async fn observe(
+        &self,
+        all: Vec<(GroupName, PartitionId, Position)>,
+        ranges: &BTreeMap<PartitionId, (Offset, Offset)>,
+    ) {
         let (now, mut samples) = (Instant::now(), Vec::new());
         for (group, id, position) in all {
             let Some(range) = ranges.get(&id) else { continue };

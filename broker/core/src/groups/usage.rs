@@ -26,7 +26,7 @@ impl Groups {
         ctx: &RequestContext,
         group: &GroupName,
     ) -> Result<(bool, bool), RequestError> {
-        self.check_restored(group)?;
+        self.restoring.check(group)?;
         let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, id) = self.offsets_partition(group, deadline).await?;
         let log = self.ownership.ready_log(&topic, id, Epoch(0), deadline).await?;

@@ -10,7 +10,7 @@ impl Diagnostics {
     /// The warnings about the groups that this broker coordinates.
     pub(super) fn group_warnings(&self) -> Vec<Finding> {
         let mut warnings = Vec::new();
-        for (group, overtaken) in self.groups.overtaken() {
+        for (group, overtaken) in self.groups.retention.overtaken() {
             for (reason, text, records) in [
                 (
                     Reason::GroupNearRetention,

@@ -29,7 +29,7 @@ impl Diagnostics {
     /// What is normal for a moment, and a failure if it lasts.
     pub(super) fn shared_suspects(&self) -> Vec<Finding> {
         let mut suspects = Vec::new();
-        if self.groups.is_restoring() {
+        if self.groups.restoring.is_pending() {
             let text = "does not serve some groups until their restored offsets are stored";
             suspects.push(Finding::new(Reason::RestorePending, Subject::Cluster, text));
         }

@@ -170,18 +170,18 @@ handle_requests! {
 
     GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }
 
-    GroupReach => |GroupReach(group)| { queues.base().groups.reach(ctx, &group).await }
+    GroupReach => |GroupReach(group)| { queues.base().groups.dead_letters().reach(ctx, &group).await }
 
     TopicOffsets => |TopicOffsets { partition, topics }| {
         queues.base().groups.offsets_in_topics(ctx, partition, topics).await
     }
 
     NoteRedriven => |NoteRedriven { group, partitions }| {
-        queues.base().groups.note_redriven(ctx, &group, partitions).await
+        queues.base().groups.dead_letters().note_redriven(ctx, &group, partitions).await
     }
 
     CountDeadLetter => |CountDeadLetter { group, topic }| {
-        queues.base().groups.count_dead_letter(ctx, &group, &topic).await
+        queues.base().groups.dead_letters().count(ctx, &group, &topic).await
     }
 
     CatchUp => |CatchUp(session)| {

@@ -144,7 +144,7 @@ impl Statistics {
             match Service::Statistics.after_version(request)? {
                 [STATUS_TAG, rest @ ..] => self.availability.serve_status(ctx, rest)?.await,
                 [LIMITS_TAG, rest @ ..] => self.diagnostics.serve_limits(ctx, rest)?.await,
-                [HORIZONS_TAG, rest @ ..] => self.groups.serve_horizons(ctx, rest)?.await,
+                [HORIZONS_TAG, rest @ ..] => self.groups.retention.serve_horizons(ctx, rest)?.await,
                 other => {
                     self.availability.check()?;
                     dispatch(self, ctx, other)?.await

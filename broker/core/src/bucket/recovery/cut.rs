@@ -83,7 +83,7 @@ impl Recovery {
 
     async fn export_queues(&self) -> Result<Vec<SavedQueueRecord>, String> {
         // Their state is in neither place.
-        if self.offload.groups.is_restoring() {
+        if self.offload.groups.restoring.is_pending() {
             return Err("the positions of groups and queues are being restored".to_owned());
         }
         let mut all = Vec::new();

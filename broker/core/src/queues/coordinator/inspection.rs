@@ -127,7 +127,7 @@ impl Inspector {
             let topic = state_topic::get(&coordinator.metadata, &step_context()).await?;
             for record in records {
                 let index = state_topic::partition_of(&topic, &record.name).index;
-                let is_restored = coordinator.groups.check_restored(&record.name).is_ok();
+                let is_restored = coordinator.groups.restoring.check(&record.name).is_ok();
                 if !is_restored || record.config.settings.get(keys::CLOSING).is_some() {
                     unfinished.insert(record.name.clone());
                 }

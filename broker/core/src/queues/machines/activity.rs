@@ -189,7 +189,7 @@ impl Machines {
         if self.catalog.host_session(name).is_some() {
             return self.temporary_activity(name);
         }
-        self.groups.check_restored(name)?;
+        self.groups.restoring.check(name)?;
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, log) = self.state_log(name, deadline).await?;
         match self.coordinators.get(&log, &name_of(&topic, log.id()), deadline).await {

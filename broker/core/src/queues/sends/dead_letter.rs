@@ -158,7 +158,7 @@ impl Sends {
             authorize(ctx, Permission::Write, Resource::Topic(&request.dead_letter_topic))?;
             let group = group_name(&request.group)?;
             let partition = self.messages.topic_with(ctx, &name, Some(index)).await?.partition(index)?;
-            let failing = self.groups.failing_record(ctx, &group, partition).await?;
+            let failing = self.groups.dead_letters().failing_record(ctx, &group, partition).await?;
             let other = failing.as_ref().map(|(record, _)| format!(", but at offset {}", record.offset));
             let Some((record, error)) = failing.filter(|(record, _)| record.offset == offset.0) else {
                 let why = format!(
@@ -175,7 +175,11 @@ impl Sends {
             let request = DeadLetterRequest { attempts: record.failures, error, ..request };
             let given_up = async {
                 let is_written = self.publish_dead_letter(ctx, &request).await?;
-                self.groups.skip_failing_record(ctx, &group, (partition, offset.0)).await.map(|()| is_written)
+                self.groups
+                    .dead_letters()
+                    .skip_failing_record(ctx, &group, (partition, offset.0))
+                    .await
+                    .map(|()| is_written)
             };
             audit.finish(given_up.await).await
         })
