@@ -240,6 +240,19 @@ def test_a_consumer_group_takes_a_session_timeout_and_keeps_its_start(cluster, n
         future.result()
 
 
+def test_a_group_that_a_manifest_manages_refuses_a_session_timeout(cluster, name, tmp_path):
+    cluster.create(name)
+    manifest = tmp_path / "group.yaml"
+    manifest.write_text(
+        f"apiVersion: tidemill.dev/v1alpha1\nkind: ConsumerGroup\nmetadata:\n  name: {name}\n"
+        f"spec:\n  clusterRef:\n    name: demo\n  topics: [{name}]\n"
+    )
+    cluster.cli("apply", "-f", str(manifest))
+    error = error_of(configure(cluster, name, consumer_session_timeout_ms=50_000))
+    assert error.code() == KafkaError.POLICY_VIOLATION
+    assert "ConsumerGroup" in error.str()
+
+
 def test_a_consumer_group_does_not_become_a_share_group(cluster, name):
     cluster.write(name, [b"0"])
     cluster.cli("consume", name, "--group", name, "--until-end")

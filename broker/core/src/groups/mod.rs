@@ -31,7 +31,6 @@ mod reset;
 mod restoring;
 pub(crate) mod retention;
 mod routed;
-mod session_timeout;
 mod staging;
 mod stalls;
 pub(crate) mod start;

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use tidemill_broker_core::{
+    RequestError,
     api::{QueueOptions, ShareConfig, queue_keys},
     quoted,
 };
@@ -169,16 +170,16 @@ pub(super) async fn alter(
             }
         }
     };
-    call.broker.queues().share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(
-        |e| match e.code() {
-            ErrorCode::UnknownGroup => Refusal::invalid(e.to_string()),
-            ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
-            _ => e.into(),
-        },
-    )?;
+    let refusal = |e: RequestError| match e.code() {
+        ErrorCode::UnknownGroup => Refusal::invalid(e.to_string()),
+        ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
+        _ => e.into(),
+    };
+    let queues = call.broker.queues();
+    queues.share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(refusal)?;
     for change in changes.iter().flatten() {
         if let Change::SessionTimeout(ms) = change {
-            call.broker.groups().set_session_timeout(&call.ctx, &name, *ms).await?;
+            queues.configs().set_session_timeout(&call.ctx, &name, *ms).await.map_err(refusal)?;
         }
     }
     Ok(())

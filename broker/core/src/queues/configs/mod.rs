@@ -6,6 +6,7 @@ mod gate;
 mod groups;
 mod policies;
 mod replicas;
+mod session_timeout;
 mod take_over;
 
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, GroupConfig, GroupName, Version};
 
-use super::Groups;
+use super::GroupConfigs;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
@@ -12,11 +12,11 @@ use crate::{
 /// Attempts to change a group that others change at the same time.
 const ATTEMPTS: u32 = 10;
 
-impl Groups {
+impl GroupConfigs {
     /// Sets or resets the session timeout of the members that join from now on and ask for none. The group need not exist yet.
     ///
     /// # Errors
-    /// The caller may not configure the group, the value is out of range, or the quorum is unavailable.
+    /// The caller may not configure the group, a manifest manages it, the value is out of range, or the quorum is unavailable.
     pub fn set_session_timeout<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -35,8 +35,13 @@ impl Groups {
                 if old.session_ms == session_ms {
                     return Ok(());
                 }
+                if self.name_usage(ctx, name).await?.0 {
+                    let why =
+                        format!("group {name} is managed by a ConsumerGroup resource: change that instead");
+                    return Err(RequestError::new(ErrorCode::GroupClaimed, why));
+                }
                 let config = GroupConfig { session_ms, ..old };
-                match self.store_group_config(ctx, name.clone(), Some(version), config).await {
+                match self.groups.store_group_config(ctx, name.clone(), Some(version), config).await {
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
                     stored => return stored.map(drop),
                 }
