@@ -388,8 +388,8 @@ pub static TABLE: &[Row] = &[
         setting: Setting::new(
             DEDUP_WINDOW,
             Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed()),
-            "none",
-            "How long deduplication ids are remembered, 1s to 24h.",
+            "up to 1h for idempotency keys, otherwise none",
+            "How long idempotency keys and deduplication ids are remembered, 1s to 24h.",
         )
         .field("dedupWindow")
         .mirrored(),
