@@ -59,5 +59,13 @@ fn a_reset_counts_the_records_that_it_skips_and_a_rewind_skips_none() -> Result<
     );
     assert_eq!(overtaken.stdout.lines().count(), 24);
     assert_eq!(consume()?.ok()?.stdout, "");
+
+    // It also hears of them if no record follows.
+    at(&cluster, &["produce", "t", "--partition", "0"], b"x\nx\n")?.ok()?;
+    cli("topic truncate t --partition 0 --before 12")?;
+    let emptied = consume()?;
+    ensure!(emptied.code == Some(3) && emptied.stderr.contains("2 offsets were deleted"), "{emptied:?}");
+    assert_eq!(emptied.stdout, "");
+    assert_eq!(consume()?.ok()?.stdout, "");
     cluster.stop()
 }
