@@ -170,6 +170,7 @@ pub fn copy(
             || schema_keys.contains_key(key)
             || MIRROR_KEYS.contains(&key)
             || key == READ_ONLY
+            || key == tidemill_types::growth::UNORDERED_KEY
             || key == tidemill_types::rebuild::RESTORE_SETTINGS
             || key == tidemill_types::hold::RESTORE_HOLD
     };

@@ -62,8 +62,6 @@ pub enum MarkChange {
     },
     /// Lets a group pass all marks that the topic has now.
     Lift(GroupName),
-    /// Replaces the growths of a mirror topic with those of its source.
-    Copy(Growths),
 }
 
 impl Growth {
@@ -129,6 +127,24 @@ impl Growths {
     pub fn forget_below(&mut self, log_start: impl Fn(u32) -> Offset) {
         for growth in &mut self.0 {
             if growth.unpassed(|index, mark| mark <= log_start(index)).next().is_none() {
+                growth.forget();
+            }
+        }
+    }
+
+    /// Adds a complete growth of a mirror's source, unless its count is known. The oldest marks make room for it.
+    pub fn copy(&mut self, to: u32, marks: &[Offset]) {
+        let (known, from) = (self.count(), u32::try_from(marks.len()).unwrap_or(u32::MAX));
+        if to <= known {
+            return;
+        }
+        // The source has grown in other steps than this topic, so its marks would contradict the known ones.
+        let marks = if from < known { Vec::new() } else { marks.iter().copied().map(Some).collect() };
+        self.0.push(Growth { from: from.max(known), to, marks, missing: 0, lifted: Vec::new() });
+        let mut count = self.mark_count();
+        for growth in &mut self.0 {
+            if count > MAX_MARKS {
+                count -= growth.marks.len();
                 growth.forget();
             }
         }

@@ -108,6 +108,13 @@ fn of_step(table: &MetaTable, step: &MirrorStep, broker: &BrokerConfig) -> Optio
             None => topic("alter topic", id),
         }
         .expected(false),
+        MirrorStep::CopyGrowths { topic: id, growths } => {
+            let (old, (partitions, _)) = (table.topic(*id)?, growths.last()?);
+            if *partitions <= old.partitions {
+                return None;
+            }
+            topics::altered(old, (*partitions, &old.config), broker).expected(false)
+        }
         MirrorStep::Recreate { topic: id, .. } => topic("delete and copy topic again", id),
         MirrorStep::Adopt { topic: id, .. } | MirrorStep::Attach(id) => topic("mirror topic", id),
         MirrorStep::BeginPromotion { topic: id, mode, .. } => {

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use tidemill_types::{
-    ErrorCode, Subcode, TopicId, TopicName,
+    ErrorCode, Offset, Subcode, TopicId, TopicName,
     growth::{Admission, Growths},
 };
 
@@ -63,6 +63,16 @@ impl Metadata {
             self.refresh_metadata(&ctx.elevated()).await?;
         }
         Ok(Topic { count: next().and_then(NonZeroU32::new).unwrap_or(topic.count), ..topic.clone() })
+    }
+
+    /// For a mirror: the count and the marks of each growth beyond `count` that has all its marks. Call it after the partitions
+    /// were read, so that it covers every growth that precedes their records.
+    #[must_use]
+    pub fn marks_after(&self, topic: TopicId, count: u32) -> Vec<(u32, Vec<Offset>)> {
+        self.with_growths(topic, |growths| {
+            let complete = growths.marked().filter(|growth| growth.to > count && growth.missing == 0);
+            complete.map(|growth| (growth.to, growth.marks.iter().flatten().copied().collect())).collect()
+        })
     }
 
     /// Sets `grown_to`. Call it after the partitions were read, so that it covers every growth that precedes their records.

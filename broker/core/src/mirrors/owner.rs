@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_types::{
     Offset, TopicId,
+    growth::{GROWTH_LEVEL, Growths},
     mirror::{Backlog, MAX_STOP_DETAIL_BYTES, MirrorStep, StopReason},
 };
 
@@ -121,6 +122,30 @@ impl Mirrors {
             let stored: BTreeMap<TopicId, bool> =
                 ids.into_iter().zip(results.iter().map(Result::is_ok)).collect();
             Ok(partitions.iter().map(|partition| stored.get(&partition.copy.topic) == Some(&true)).collect())
+        })
+    }
+
+    /// The partition count after the latest growth that the topic has copied, or 0. `None` if the cluster cannot store growths.
+    #[must_use]
+    pub fn grown_to(&self, topic: TopicId) -> Option<u32> {
+        let can_store = self.metadata.level().is_at_least(GROWTH_LEVEL);
+        can_store.then(|| self.metadata.with_growths(topic, Growths::count))
+    }
+
+    /// Stores growths of the source, each as its partition count and its marks. Afterwards this broker's fetch responses name
+    /// them (P6), so the records after the marks may be appended.
+    ///
+    /// # Errors
+    /// The growths are invalid, the partitions exceed a limit, the topic no longer follows its source, or the quorum is unavailable.
+    pub fn copy_growths<'a>(
+        &'a self,
+        partition: &'a MirroredPartition,
+        growths: Vec<(u32, Vec<Offset>)>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let step = MirrorStep::CopyGrowths { topic: partition.copy.topic, growths };
+            self.take_own_step(partition, "copy the growths of", step).await?;
+            self.metadata.refresh_metadata(&round_context()).await
         })
     }
 

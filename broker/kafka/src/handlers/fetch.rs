@@ -11,7 +11,7 @@ use tidemill_kafka_wire::{
     Code, MIRROR_CLIENT_PREFIX, RecordBatch, Records,
     messages::{
         FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic,
-        WithheldOffsets,
+        MarkedGrowth, WithheldOffsets,
     },
 };
 use tidemill_partition_log::GapKind;
@@ -19,7 +19,7 @@ use tidemill_record::{
     BatchHeader,
     control::{Marker, MarkerKind, marker_batch},
 };
-use tidemill_types::Offset;
+use tidemill_types::{Offset, TopicId, growth::MAX_MARKS};
 
 use crate::{
     call::Call,
@@ -109,7 +109,7 @@ fn respond(
     mut result: impl FnMut(&FetchPartition) -> Result<FetchedPartition, Code>,
 ) -> FetchedTopic {
     let partitions = topic.partitions.iter().map(|p| with_index(p.index, result(p))).collect();
-    FetchedTopic { partitions, name: topic.name, id: topic.id }
+    FetchedTopic { partitions, name: topic.name, id: topic.id, growths: Vec::new() }
 }
 
 fn with_index(index: i32, result: Result<FetchedPartition, Code>) -> FetchedPartition {
@@ -207,13 +207,40 @@ async fn fetch_listed(
         Err(e) => (api::FetchResponse::default(), codes::read(&e)),
     };
     let mut results = found.partitions.into_iter();
+    let mut marks_left = MAX_MARKS;
     let topics = request.topics.into_iter().zip(resolved).map(|(topic, resolved)| {
-        respond(topic, |p| {
+        let grown_to = u32::try_from(topic.grown_to);
+        let mut fetched = respond(topic, |p| {
             resolved.as_ref().map_err(|code| *code)?;
             convert(call, p.offset, results.next().ok_or(failure)?)
-        })
+        });
+        if let (Ok(grown_to), Ok((_, Some(id)))) = (grown_to, resolved) {
+            add_growths(call, id, grown_to, &mut fetched, &mut marks_left);
+        }
+        fetched
     });
     (FetchResponse { topics: topics.collect(), ..Default::default() }, found.charge)
+}
+
+/// Adds the growths that a mirror lacks. If their marks do not fit, the topic's records wait for a later response too.
+fn add_growths(call: &Call, id: TopicId, grown_to: u32, topic: &mut FetchedTopic, marks_left: &mut usize) {
+    // Only a successful read shows that the client may see the topic.
+    if !is_mirror(call) || topic.partitions.iter().all(|p| p.error != Code::NONE) {
+        return;
+    }
+    let growths = call.broker.metadata().marks_after(id, grown_to);
+    let Some(left) = marks_left.checked_sub(growths.iter().map(|(_, marks)| marks.len()).sum()) else {
+        for partition in &mut topic.partitions {
+            partition.records = Records::default();
+        }
+        return;
+    };
+    *marks_left = left;
+    for (to, marks) in growths {
+        topic
+            .growths
+            .push(MarkedGrowth { to: to.cast_signed(), marks: marks.iter().map(|mark| mark.0).collect() });
+    }
 }
 
 fn resolve(call: &Call, topic: &FetchTopic) -> Resolved {

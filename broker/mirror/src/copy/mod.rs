@@ -10,6 +10,7 @@ mod backlog;
 mod batches;
 mod copier;
 mod follower;
+mod growths;
 mod identity;
 mod lag;
 mod lanes;

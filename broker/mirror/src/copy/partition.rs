@@ -308,7 +308,7 @@ pub(super) async fn store_starts(context: &Context, partitions: &[Arc<Partition>
 
 /// Whether the cluster ID is a hyphenated UUID, which Kafka's is not. The records of a Tidemill source show which of their headers
 /// a broker has written. In any other source, clients have written them all.
-fn is_tidemill(cluster: &str) -> bool {
+pub(super) fn is_tidemill(cluster: &str) -> bool {
     cluster.split('-').map(str::len).eq([8, 4, 4, 4, 12])
         && cluster.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
 }

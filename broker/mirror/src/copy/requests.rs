@@ -63,7 +63,12 @@ pub(super) fn fetch(items: &[Item], version: i16, max_bytes: i32, max_wait: Dura
         };
         match topics.last_mut() {
             Some(last) if last.name == name && last.id.0 == id => last.partitions.push(partition),
-            _ => topics.push(FetchTopic { name: name.to_owned(), id: Uuid(id), partitions: vec![partition] }),
+            _ => topics.push(FetchTopic {
+                name: name.to_owned(),
+                id: Uuid(id),
+                partitions: vec![partition],
+                ..Default::default()
+            }),
         }
     }
     FetchRequest {

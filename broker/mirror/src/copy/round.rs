@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::{
     Context,
     follower::{Moment, Step, Write},
+    growths,
     identity::Fingerprint,
     lanes::{Lane, MAX_PARTITIONS},
     partition::{Partition, Submitted},
@@ -290,7 +291,8 @@ async fn fetch(
     let has_ids = items.iter().all(|item| item.partition.source_id.is_some());
     let version = connection.version(ApiKey::Fetch, if has_ids { i16::MAX } else { FETCH_BY_ID - 1 })?;
     let max_bytes = context.rate.lock().fetch_bytes();
-    let (request, sent) = (requests::fetch(items, version, max_bytes, max_wait), Instant::now());
+    let (mut request, sent) = (requests::fetch(items, version, max_bytes, max_wait), Instant::now());
+    growths::ask(context, items, &mut request);
     let (response, charge) = connection.call_in(version, &request).await?;
     SourceError::check(ApiKey::Fetch, response.error)?;
     let bytes = record_bytes(&response);
@@ -299,6 +301,7 @@ async fn fetch(
     context.metrics.fetched_bytes.inc_by(bytes);
 
     let at = Moment { now: Instant::now(), wall_ms: context.node.now_ms() };
+    let unmarked = growths::store(context, items, &response).await;
     let throttle = throttle_of(&response);
     let (found, mut outcome) = (requests::fetched(&response), Outcome { charge, ..Outcome::default() });
     for item in items {
@@ -310,6 +313,10 @@ async fn fetch(
         }
         let mut state = item.partition.state();
         state.fetch_limit = MAX_PARTITIONS;
+        if let Some(why) = unmarked.get(&item.partition.log.id().topic) {
+            state.follower.fail(why, Instant::now());
+            continue;
+        }
         match found.get(&item.fetch_key(version)) {
             Some(fetched) => outcome.add(item, state.follower.on_fetch(&item.position, fetched, at)),
             // A source that throttles returns no partitions.

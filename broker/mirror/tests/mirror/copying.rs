@@ -3,12 +3,12 @@
 use tidemill_broker_core::api::MirrorProblemKind;
 use tidemill_kafka_wire::Code;
 use tidemill_types::{
-    TopicName,
+    Offset, TopicName,
     mirror::{MirrorResync, MirrorSpec, NameFilter, StopReason},
     user::NamePattern,
 };
 
-use crate::harness::{becomes, everything, pair};
+use crate::harness::{Cluster, becomes, everything, pair};
 
 #[test]
 fn records_keep_their_offsets_and_topics_and_groups_follow_the_source() {
@@ -50,6 +50,27 @@ fn records_keep_their_offsets_and_topics_and_groups_follow_the_source() {
     becomes(&5, || new.log_start("orders", 0));
     becomes(&Some("172800000".to_owned()), || new.config("orders", "retention.ms"));
     west.status(|status| (status.ready && status.lag.is_zero()).then_some(()));
+}
+
+#[test]
+fn the_marks_of_a_growth_arrive_before_the_records_after_them() {
+    let marks = |cluster: &Cluster| {
+        let described = cluster.core.admin().describe(&cluster.ctx, vec!["orders".to_owned()]).unwrap();
+        cluster.core.metadata().marks_after(described.topics[0].topic.id, 0)
+    };
+    let (east, west) = pair();
+    let mut old = east.kafka();
+    old.create("orders", 1, &[]);
+    assert_eq!(old.write("orders", 0, &["a", "b"]), Ok(0));
+    west.apply(everything());
+    west.caught_up("orders", &[2]);
+
+    old.grow("orders", 2);
+    let expected = vec![(2, vec![Offset(2)])];
+    becomes(&expected, || marks(&east));
+    assert_eq!(old.write("orders", 0, &["c"]), Ok(2));
+    west.caught_up("orders", &[3, 0]);
+    assert_eq!(marks(&west), expected);
 }
 
 #[test]

@@ -245,7 +245,7 @@ impl Script {
     /// `None` if the response would be oversized.
     fn fetch(&self, request: &FetchRequest) -> Option<FetchResponse> {
         let mut topics = Vec::new();
-        for FetchTopic { name, id, partitions } in &request.topics {
+        for FetchTopic { name, id, partitions, .. } in &request.topics {
             let topic =
                 self.topics.iter().find(|(own, topic)| *own == name || (id.0 != 0 && topic.id == id.0));
             let failed = |error| FetchedPartition { error, ..Default::default() };
@@ -265,7 +265,12 @@ impl Script {
                     ..Default::default()
                 },
             };
-            topics.push(FetchedTopic { name: name.clone(), id: *id, partitions: vec![fetched] });
+            topics.push(FetchedTopic {
+                name: name.clone(),
+                id: *id,
+                partitions: vec![fetched],
+                growths: Vec::new(),
+            });
         }
         Some(FetchResponse { topics, ..Default::default() })
     }

@@ -38,6 +38,8 @@ messages! {
         rack: String [11..],
     }
     FetchTopic { name: String [0..=12], id: Uuid [13..], partitions: Vec<FetchPartition> }
+    // A mirror asks a Tidemill source for the growths beyond this partition count.
+    [tagged 10_000 grown_to: i32 = -1]
     FetchPartition {
         index: i32,
         current_leader_epoch: i32 [9..] = -1,
@@ -49,6 +51,8 @@ messages! {
     ForgottenTopic { name: String [0..=12], id: Uuid [13..], partitions: Vec<i32> }
     FetchResponse { throttle_ms: i32, error: Code [7..], session_id: i32 [7..], topics: Vec<FetchedTopic> }
     FetchedTopic { name: String [0..=12], id: Uuid [13..], partitions: Vec<FetchedPartition> }
+    [tagged 10_000 growths: Vec<MarkedGrowth> = Vec::new()]
+    MarkedGrowth { to: i32, marks: Vec<i64> }
     FetchedPartition {
         index: i32,
         error: Code,

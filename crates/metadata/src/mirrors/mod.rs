@@ -1,5 +1,6 @@
 //! Mirrors and their topics. Each topic's state is also published in its settings, so a watch delivers it with the topic.
 
+mod growths;
 mod promotion;
 mod requests;
 mod revert;

@@ -183,6 +183,7 @@ impl State {
             writable.version.0 += 1;
             self.put_topic(writable, out);
         }
+        self.clamp_marks(topic.id, |_, index| ends.get(index as usize).map(|promoted| promoted.end), out);
         let state = MirrorState::Promoted(Promoted { mode, at_ms, ends: ends.to_vec(), digest });
         self.put_mirror_topic(MirrorTopic { state, ..copy }, out);
         Ok(())

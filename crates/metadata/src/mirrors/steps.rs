@@ -212,6 +212,11 @@ impl State {
             MirrorStep::SkipBatch { topic, version, partition, offset } => {
                 self.skip_batch(self.own_topic(record, *topic, Some(*version))?, *partition, *offset, out)?;
             }
+            MirrorStep::CopyGrowths { topic, growths } => {
+                let (topic, copy) = self.own_topic(record, *topic, None)?;
+                check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
+                self.copy_growths(&topic, growths, out)?;
+            }
         }
         Ok(())
     }
@@ -287,6 +292,7 @@ impl State {
         }
         let copy =
             MirrorTopic { topic: topic.id, flags_offsets: true, resync, earlier_ends, started, ..copy };
+        self.adopt_growths(topic.id, failback, out);
         self.put_mirror_topic(copy, out);
         Ok(())
     }

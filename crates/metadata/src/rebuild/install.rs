@@ -69,6 +69,7 @@ impl State {
             let is_intact = plan.intact.contains(&partition.id);
             self.install_partition(partition, is_intact)?;
         }
+        self.clamp_rebuilt_marks();
         if plan.restart_queues || has_hole {
             self.restart_queues();
         } else if has_lost_events {
@@ -121,6 +122,21 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// A mirror topic still copies up to its marks, and the end of an open ledger is unknown until its recovery.
+    fn clamp_rebuilt_marks(&mut self) {
+        let own = self.topics().filter(|topic| !tidemill_types::mirror::is_mirrored(&topic.config));
+        for topic in own.map(|topic| topic.id).collect::<Vec<_>>() {
+            let end = |state: &Self, index: u32| {
+                let id = PartitionId { topic, index };
+                if let Some(last) = state.partition(id)?.chain.last() {
+                    state.ledger(last.ledger)?.records?;
+                }
+                state.closed_end(id)
+            };
+            self.clamp_marks(topic, end, &mut Vec::new());
+        }
     }
 
     /// Nothing shows that a partition without a rebuilt chain is intact, so it gets the rest of the gap.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidemill_types::growth::GROWTH_LEVEL;
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
 use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
 use tidemill_types::tier::Garbage;
@@ -153,6 +154,9 @@ impl State {
         let (needed, level) = (PREVIOUS_CREDENTIAL_LEVEL, self.counters.feature_level);
         if level < needed && from.users.records.iter().any(|(_, user)| user.credential.previous().is_some()) {
             return Err(Rejection::FeatureLevel { needed, level });
+        }
+        if level < GROWTH_LEVEL && from.topic_controls().any(|control| !control.growths.0.is_empty()) {
+            return Err(Rejection::FeatureLevel { needed: GROWTH_LEVEL, level });
         }
         // The old cluster may have registered its first schema after the backup.
         if from.check_schemas_level().and(self.check_schemas_level()).is_ok() {

@@ -176,6 +176,19 @@ pub fn needed_level(command: &Command) -> u32 {
             ..
         }) if steps
             .iter()
+            .any(|step| matches!(step, tidemill_types::mirror::MirrorStep::CopyGrowths { .. })) =>
+        {
+            tidemill_types::growth::GROWTH_LEVEL
+        }
+        Command::Control(ControlCommand {
+            action:
+                ControlAction::ChangeMirror {
+                    change: tidemill_types::mirror::MirrorChange::Steps { steps, .. },
+                    ..
+                },
+            ..
+        }) if steps
+            .iter()
             .any(|step| matches!(step, tidemill_types::mirror::MirrorStep::SkipBatch { .. })) =>
         {
             MIRROR_SKIP_LEVEL

@@ -2,7 +2,7 @@
 
 use tidemill_metadata::State;
 use tidemill_types::growth::{Growths, MarkChange, UNORDERED_KEY};
-use tidemill_types::meta::{Command, ControlAction, ControlCommand};
+use tidemill_types::meta::{Command, ControlAction};
 use tidemill_types::{Offset, TopicConfig, TopicId};
 
 use crate::harness::*;
@@ -58,13 +58,9 @@ fn an_unordered_growth_has_no_marks_and_ends_the_wait_for_missing_ones() {
 }
 
 #[test]
-fn nothing_is_recorded_at_level_19_and_only_a_mirror_takes_copies() {
+fn nothing_is_recorded_at_level_19() {
     let mut c = Cluster::new();
     c.control(ControlAction::RaiseFeatureLevel { level: 19 });
     grow(&mut c, 3, None);
     assert_eq!(c.state.topic_control(TOPIC), None);
-    c.control(ControlAction::RaiseFeatureLevel { level: 20 });
-    let action = ControlAction::ChangeMarks { topic: TOPIC, change: MarkChange::Copy(Growths::default()) };
-    let refusal = c.no(c.session(11), Command::Control(ControlCommand { epoch: None, action }));
-    assert_conflict(&refusal, "not a mirror topic");
 }

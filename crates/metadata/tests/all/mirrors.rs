@@ -1,5 +1,6 @@
 //! Mirrors and the states of their topics.
 
+mod growths;
 pub(crate) mod revert;
 
 use tidemill_metadata::State;

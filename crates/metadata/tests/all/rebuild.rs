@@ -423,3 +423,26 @@ fn what_a_broker_reports_is_limited_and_needs_the_level() {
     let waiver = RebuildCommand::ContinueWithout(Waiver::default());
     assert_conflict(&rebuild(&mut rebuilt_cluster(), waiver).unwrap_err(), "no rebuild is running");
 }
+
+#[test]
+fn a_rebuild_lowers_marks_to_the_ends_and_accepts_the_partitions_that_it_adds() {
+    let mut c = backup();
+    c.control(ControlAction::RaiseFeatureLevel { level: FEATURE_LEVEL });
+    let grow = Command::AlterTopic { topic: TopicId(1), version: None, partitions: Some(3), config: None };
+    c.ok(c.session(11), grow);
+    c.control(crate::growth::store(2, &[(0, 8), (1, 7)]));
+    c.state.prepare_rebuild(NOW_MS, Some(4));
+    let mut old_quorum = Cluster::empty();
+    old_quorum.lead(Command::Init { cluster: CLUSTER });
+    let refusal = import(&mut at_level(old_quorum), &c.state, ImportScope::Quorum);
+    assert!(matches!(refusal, Err(Rejection::FeatureLevel { needed: 20, .. })), "{refusal:?}");
+
+    // The topic grew once more after the backup.
+    let topics = vec![TopicRecord { partitions: 5, ..c.state.topic(TopicId(1)).unwrap().clone() }];
+    let partitions =
+        vec![chain(p(0), vec![ledger(1, p(0), 0..10)]), chain(p(1), vec![ledger(3, p(1), 0..4)])];
+    let state = installed(&c, RebuildPlan { topics, partitions, ..RebuildPlan::default() });
+    let growths = &state.topic_control(TopicId(1)).unwrap().growths;
+    assert_eq!(growths.0[0].marks, [Some(Offset(8)), Some(Offset(4))]);
+    assert_eq!(growths.admit(5, 5), tidemill_types::growth::Admission::Accept);
+}

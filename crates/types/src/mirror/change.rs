@@ -210,6 +210,13 @@ pub enum MirrorStep {
         /// The batch's first offset that is not copied.
         offset: Offset,
     },
+    /// Adds the source's growths that the topic lacks, and their partitions. Needs feature level 20.
+    CopyGrowths {
+        /// The topic.
+        topic: TopicId,
+        /// Oldest first: the partition count after each, and the mark of each earlier partition.
+        growths: Vec<(u32, Vec<Offset>)>,
+    },
 }
 
 impl MirrorStep {
@@ -221,6 +228,9 @@ impl MirrorStep {
             Self::Update { partitions, .. } => (*partitions).into(),
             Self::FinishPromotion { ends, .. } => ends.len() as u64,
             Self::NoteStarted { partitions, .. } => partitions.len() as u64,
+            Self::CopyGrowths { growths, .. } => {
+                growths.iter().map(|(to, _)| u64::from(*to)).max().unwrap_or(0)
+            }
             _ => 0,
         }
     }

@@ -9,23 +9,8 @@ use tidemill_types::{
 
 use crate::{
     State,
-    limits::MAX_PARTITIONS,
-    reject::{conflict, invalid, not_found},
+    reject::{conflict, not_found},
 };
-
-/// Whether growths from another cluster are such as this one could have recorded.
-fn is_well_formed(growths: &Growths) -> bool {
-    growths.mark_count() <= MAX_MARKS
-        && growths.0.windows(2).all(|pair| pair[0].to <= pair[1].from)
-        && growths.0.iter().all(|g| {
-            (1..g.to).contains(&g.from)
-                && g.to <= MAX_PARTITIONS
-                && (g.marks.is_empty() || g.marks.len() == g.from as usize)
-                && g.marks.iter().all(Option::is_some)
-                && g.missing == 0
-                && g.lifted.len() <= MAX_LIFTED
-        })
-}
 
 impl State {
     /// The growths of a topic that changes from `old` to `new`. A mirror topic gets those of its source instead.
@@ -56,10 +41,29 @@ impl State {
         }
     }
 
-    /// Drops the marks of a topic whose logs may end before them.
+    /// Drops the marks of a topic whose logs may end before them. A mirror topic also drops the counts, so it copies them again.
     pub(crate) fn drop_marks(&mut self, topic: TopicId, out: &mut Vec<Change>) {
         let mut growths = self.control_or_new(topic).growths;
         growths.0.iter_mut().for_each(growth::Growth::forget);
+        if self.topic(topic).is_some_and(|record| mirror::is_mirrored(&record.config)) {
+            growths.0.clear();
+        }
+        self.put_growths(topic, growths, out);
+    }
+
+    /// Lowers each mark to the end of its log, where `end` knows it. Readers would never reach a later mark.
+    pub(crate) fn clamp_marks(
+        &mut self,
+        topic: TopicId,
+        end: impl Fn(&Self, u32) -> Option<Offset>,
+        out: &mut Vec<Change>,
+    ) {
+        let mut growths = self.control_or_new(topic).growths;
+        for (index, mark) in growths.0.iter_mut().flat_map(|growth| (0..).zip(&mut growth.marks)) {
+            if let (Some(mark), Some(end)) = (mark, end(self, index)) {
+                *mark = end.min(*mark);
+            }
+        }
         self.put_growths(topic, growths, out);
     }
 
@@ -73,7 +77,7 @@ impl State {
         if level < GROWTH_LEVEL {
             return Err(Rejection::FeatureLevel { needed: GROWTH_LEVEL, level });
         }
-        let record = self.topic(topic).ok_or_else(|| not_found("topic", topic))?;
+        self.topic(topic).ok_or_else(|| not_found("topic", topic))?;
         let mut growths = self.control_or_new(topic).growths;
         match change {
             MarkChange::Store { from, marks } => {
@@ -92,22 +96,6 @@ impl State {
                         )));
                     }
                     growth.lifted.push(group.clone());
-                }
-            }
-            MarkChange::Copy(copied) => {
-                if !mirror::is_mirrored(&record.config) {
-                    return Err(conflict(format_args!("topic {} is not a mirror topic", record.name)));
-                }
-                if !is_well_formed(copied) || copied.count() > record.partitions {
-                    return Err(invalid(
-                        "growths",
-                        "complete growths in order, up to the topic's partitions",
-                    ));
-                }
-                let own = std::mem::replace(&mut growths, copied.clone());
-                for growth in &mut growths.0 {
-                    let same = own.0.iter().find(|own| own.from == growth.from);
-                    growth.lifted = same.map(|own| own.lifted.clone()).unwrap_or_default();
                 }
             }
         }
