@@ -106,6 +106,7 @@ export function group(name) {
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
     g.paused && h("p", { class: "bad", role: "status" }, "Paused: the members of this group get no records until ", code("tidemill group resume"), " or its manifest resumes it."),
+    g.heldBy.length > 0 && h("p", { role: "status" }, `Partitions were added, so newer records wait until the group has finished the older ones of ${g.heldBy.join(", ")}. `, code("tidemill group lift-marks"), " lets it continue out of order."),
     groupFailures(name, g),
     deadLettersOf(name, g.deadLetters, page.refresh),
     lag.chart(isGroupStuck(g)),

@@ -90,6 +90,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("group alter", "billing --offsets-retention 30d"),
     ("group pause", "billing"),
     ("group resume", "billing"),
+    ("group lift-marks", "billing"),
     ("group reset", "billing --to 2026-01-31 --execute"),
     ("group dead-letter", "billing --topic orders --partition 3 --offset 1042"),
     ("group delete", "billing"),

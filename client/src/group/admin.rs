@@ -206,6 +206,20 @@ impl Groups {
         })
     }
 
+    /// Lets a group pass the marks that its topics have now, so it may handle a key's newer records before its older ones. Returns the
+    /// number of topics in which it had not passed them.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, or no answer within the deadline.
+    pub fn lift_marks<'a>(&'a self, group: &'a str) -> Reply<'a, u32> {
+        Box::pin(async move {
+            let request = v1::LiftMarksRequest { group: group.to_owned() };
+            let what = format!("lift the marks for group {group}");
+            let call = rpc!(self.epoch, groups.lift_marks(request));
+            Ok(self.client.call_coordinator(group, Permission::Manage, &what, call).await?.topics)
+        })
+    }
+
     /// Makes a dead letter of the record on which a group keeps failing, so that its consumers skip it.
     ///
     /// # Errors

@@ -287,6 +287,10 @@ impl v1::groups_server::Groups for Broker {
         unsupported()
     }
 
+    async fn lift_marks(&self, _: Request<v1::LiftMarksRequest>) -> Answer<v1::LiftMarksResponse> {
+        unsupported()
+    }
+
     async fn dead_letter_record(
         &self,
         _: Request<v1::DeadLetterRecordRequest>,

@@ -30,6 +30,16 @@ pub fn is_annotation(key: &str) -> bool {
     key.starts_with(ANNOTATION_PREFIX)
 }
 
+/// The refusal of more partitions for a compacted topic that has records.
+#[must_use]
+pub fn compacted_growth(topic: &str) -> FieldError {
+    let why = format!(
+        "topic {topic} has records, and with compaction, the keys that move would keep their old values for ever"
+    );
+    let allowed = "the current number; for more, create a new topic and fill it with `tidemill copy`";
+    FieldError::rejected(ErrorCode::InvalidArgument, "partitions", &why, allowed)
+}
+
 /// Checks the rules that concern more than one key.
 pub(crate) fn check_together(settings: &Settings) -> Result<(), FieldError> {
     let lag = |key: &str| settings.parse::<i64>(key);

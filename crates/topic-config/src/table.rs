@@ -6,6 +6,7 @@ use tidemill_placement::{
 use tidemill_types::{
     FieldError, Replication, TopicConfig,
     cleanup::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW},
+    growth::{GROWTH_LEVEL, UNORDERED_KEY},
     mirror::READ_ONLY,
     schema::{self},
     setting::{
@@ -496,6 +497,18 @@ pub static TABLE: &[Row] = &[
         .field("keylessRouting")
         .spellings(&[("any", "Any"), (KEYLESS_ZONE, "Zone")])
         .level(KEYLESS_LEVEL),
+        deletes: Never,
+        stored: Named,
+    },
+    Row {
+        setting: Setting::new(
+            UNORDERED_KEY,
+            Number(1, 100_000),
+            "none",
+            "The number of partitions up to which the topic grows without keeping the order of keys.",
+        )
+        .guide("../guides/topics.md#add-partitions")
+        .level(GROWTH_LEVEL),
         deletes: Never,
         stored: Named,
     },

@@ -80,10 +80,12 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         .collect();
     failing.sort_by_key(|p| std::cmp::Reverse(p.stalled_ms));
     let running = group.partitions.iter().filter(|p| p.member.is_some() && !p.paused);
+    let holding = group.partitions.iter().filter(|p| p.holds_group).take(10);
     Ok(json!({
         "longestStallMs": running.map(|p| p.stalled_ms).max(),
         "owner": group.owner,
         "paused": call.broker.groups().is_paused(&name),
+        "heldBy": holding.map(|p| format!("{}/{}", p.topic, p.partition)).collect::<Vec<_>>(),
         "deadLetters": dead_letters,
         "lag": lag(&group),
         "members": members.collect::<Vec<_>>(),

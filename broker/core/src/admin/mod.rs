@@ -4,6 +4,7 @@ pub(crate) mod bookies;
 mod create_topic;
 mod delete_records;
 mod describe;
+mod empty;
 mod force_close;
 mod ledgers;
 mod lookups;

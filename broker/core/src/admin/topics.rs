@@ -35,12 +35,21 @@ pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Attempts to alter a topic that others change at the same time.
 const ALTER_ATTEMPTS: u32 = 5;
 
+/// The partition count that a change asks for.
+#[derive(Clone, Copy)]
+pub(crate) struct NewCount {
+    partitions: u32,
+    /// Whether a compacted topic may grow although it has records.
+    allows_compacted: bool,
+}
+
 impl Admin {
     /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key. It ends the hold of a
     /// restore only if it names every setting that deletes records.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC`, an invalid partition count or configuration, or one that endangers the messages of a queue.
+    /// `UNKNOWN_TOPIC`, an invalid partition count or configuration, or one that endangers the messages of a queue. A
+    /// compacted topic that has records cannot grow.
     pub fn alter_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -48,7 +57,23 @@ impl Admin {
         partitions: Option<u32>,
         changes: &'a HashMap<String, String>,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
-        self.change_topic(ctx, name, partitions, changes, OnHold::ReleaseIfConfirmed)
+        let count = partitions.map(|partitions| NewCount { partitions, allows_compacted: false });
+        self.change_topic(ctx, name, count, changes, OnHold::ReleaseIfConfirmed)
+    }
+
+    /// [`Self::alter_topic`] for Kafka's API, which also lets a compacted topic with records grow.
+    ///
+    /// # Errors
+    /// The others of [`Self::alter_topic`].
+    pub fn grow_as_in_kafka<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        partitions: u32,
+        changes: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
+        let count = NewCount { partitions, allows_compacted: true };
+        self.change_topic(ctx, name, Some(count), changes, OnHold::ReleaseIfConfirmed)
     }
 
     /// [`Self::alter_topic`], where `on_hold` says whether it may end a hold.
@@ -56,11 +81,12 @@ impl Admin {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
-        partitions: Option<u32>,
+        new_count: Option<NewCount>,
         changes: &'a HashMap<String, String>,
         on_hold: OnHold,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
+            let partitions = new_count.map(|count| count.partitions);
             let permission = match partitions {
                 None => Permission::Configure,
                 Some(_) => Permission::Alter,
@@ -99,6 +125,9 @@ impl Admin {
                 }
                 let permit = self.permit_change(ctx, &old, &config).await?;
                 self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
+                if new_count.is_some_and(|count| !count.allows_compacted) {
+                    self.check_compacted_growth(ctx, &old, (count, &config)).await?;
+                }
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
                 let command = permit.alter_topic(&old, partitions, config);

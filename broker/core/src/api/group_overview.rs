@@ -55,6 +55,8 @@ pub struct PartitionOverview {
     pub paused: bool,
     /// The record on which its consumers keep failing.
     pub failing: Option<tidemill_group::FailingRecord>,
+    /// Whether the group waits at a growth's marks because of it.
+    pub holds_group: bool,
 }
 
 impl From<GroupDescription> for GroupOverview {
@@ -69,6 +71,7 @@ impl From<GroupDescription> for GroupOverview {
         let partitions = group.partitions.into_iter().map(|p| PartitionOverview {
             topic: p.topic,
             partition: p.id.index,
+            holds_group: p.unpassed_mark.is_some(),
             committed: p.committed.map(|c| c.offset),
             end: p.log.map(|(_, end)| end.0),
             lag: p.lag,

@@ -140,6 +140,8 @@ pub struct PartitionProgress {
     pub expiring_records: u64,
     /// Records that were deleted before the group read them, as far as this coordinator has seen.
     pub lost_records: u64,
+    /// If the group waits at a growth's marks because of this partition: its mark, or -1 if that is not stored yet.
+    pub unpassed_mark: Option<i64>,
 }
 
 /// Where a reset moves offsets.

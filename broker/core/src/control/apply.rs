@@ -130,6 +130,9 @@ impl Control {
             None => gate::permit("apply topic", &Guard::default(), Cause::Change)?,
         };
         self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
+        if let Some(old) = &old {
+            self.admin.check_compacted_growth(ctx, old, (spec.partitions, &config)).await?;
+        }
         let TopicSpec { partitions, claim, adoption, .. } = spec;
         Ok((
             permit.apply_topic(name, partitions, config, claim, adoption),

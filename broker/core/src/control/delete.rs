@@ -132,7 +132,7 @@ impl Control {
         }
         // Checked beforehand too, so that a topic that has records is not deleted even briefly.
         if spec.only_if_empty {
-            self.check_empty(ctx, &name, false).await?;
+            self.admin.check_empty(ctx, &name, false).await?;
         }
         Ok(permit.tombstone_topic(name, spec.claim_uid, spec.purge_after_ms))
     }
@@ -144,7 +144,7 @@ impl Control {
         done: &TopicTombstoned,
     ) -> Result<(), RequestError> {
         let TopicTombstoned::Tombstone { topic, control, news: true } = done else { return Ok(()) };
-        let Err(not_empty) = self.check_empty(ctx, &topic.name, true).await else { return Ok(()) };
+        let Err(not_empty) = self.admin.check_empty(ctx, &topic.name, true).await else { return Ok(()) };
         let tombstone = TombstoneRef { topic: control.topic, version: control.version, due: false };
         match self
             .metadata

@@ -4,7 +4,6 @@ mod apply;
 mod check_member;
 mod delete;
 mod differences;
-mod empty;
 mod list;
 mod operator;
 mod placement;

@@ -15,6 +15,7 @@ use super::{
     overtaking::{Position, Seen},
     readers::Readers,
     retention::expiring,
+    waits::{Place, Wait},
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
@@ -97,8 +98,14 @@ impl Groups {
         }
         let unread = seen.iter().filter(|(_, seen)| seen.unread_from.is_some()).map(|(id, _)| *id);
         let horizons = self.recent_horizons(unread.collect()).await;
+        let mut places = BTreeMap::<PartitionId, Place>::new();
+        for (id, range) in ids.iter().zip(&ranges) {
+            places.insert(*id, (readers.sample(*id), range.as_ref().ok().copied()));
+        }
+        let wait = Wait::of(self, group, &places);
         let one = |((id, topic), range): ((PartitionId, String), Result<_, RequestError>)| {
-            let (sample, log, report) = (readers.sample(id), range.ok(), readers.reports.get(&id));
+            let (sample, log, report) =
+                (wait.excuse(id, readers.sample(id)), range.ok(), readers.reports.get(&id));
             let lag = log.map(|range| partition_lag(sample.committed, start_at, range));
             let seen = seen.get(&id).copied().unwrap_or_default();
             PartitionProgress {
@@ -114,6 +121,7 @@ impl Groups {
                 note: readers.state.note(id),
                 expiring_records: expiring(seen, horizons.get(&id).copied()),
                 lost_records: seen.lost,
+                unpassed_mark: wait.unpassed.get(&id).map(|mark| mark.map_or(-1, |mark| mark.0)),
             }
         };
         ids.into_iter().zip(topics).zip(ranges).map(one).collect()

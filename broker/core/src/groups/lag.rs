@@ -12,7 +12,13 @@ use std::{
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt, TopicId};
 
-use super::{Groups, machine::GroupMachine, readers::Readers, stalls::Sample};
+use super::{
+    Groups,
+    machine::GroupMachine,
+    readers::Readers,
+    stalls::Sample,
+    waits::{Place, Wait},
+};
 use crate::{access::RequestContext, api::StuckApplication, deadline::Deadline, metrics::lag::LagLabels};
 
 /// How often the metric is updated.
@@ -84,17 +90,32 @@ async fn update(groups: &Groups) {
     Box::pin(super::retention::check(groups, ranges)).await;
 }
 
+fn find_waits(
+    groups: &Groups,
+    samples: &BTreeMap<Key, Sample>,
+    ranges: &BTreeMap<PartitionId, (Offset, Offset)>,
+) -> BTreeMap<GroupName, Wait> {
+    let mut places = BTreeMap::<&GroupName, BTreeMap<PartitionId, Place>>::new();
+    for ((group, p), sample) in samples {
+        places.entry(group).or_default().insert(*p, (*sample, ranges.get(p).copied()));
+    }
+    places.into_iter().map(|(group, places)| (group.clone(), Wait::of(groups, group, &places))).collect()
+}
+
 fn update_stalls(
     groups: &Groups,
     samples: &BTreeMap<Key, Sample>,
     ranges: &BTreeMap<PartitionId, (Offset, Offset)>,
 ) {
+    let waits = find_waits(groups, samples, ranges);
+    groups.waits.replace(&waits);
     // The longest stall and the most failures among each group's partitions.
     let mut worst = BTreeMap::<&GroupName, (u64, u64)>::new();
     for ((group, p), sample) in samples {
         let Some(range) = ranges.get(p) else { continue };
         let lag = partition_lag(sample.committed, groups.start_of(group), *range);
-        let stalled = groups.stalls.lock().observe(group, *p, *sample, lag);
+        let sample = waits.get(group).map_or(*sample, |wait| wait.excuse(*p, *sample));
+        let stalled = groups.stalls.lock().observe(group, *p, sample, lag);
         let (stuck_ms, failures) = worst.entry(group).or_default();
         *stuck_ms = stalled.stuck_ms.max(*stuck_ms);
         *failures = if sample.is_read { sample.failures.max(*failures) } else { *failures };

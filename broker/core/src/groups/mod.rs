@@ -16,6 +16,7 @@ mod footprint;
 mod grants;
 pub(crate) mod host;
 pub(crate) mod lag;
+mod lift;
 mod list;
 mod machine;
 mod marks;
@@ -39,6 +40,7 @@ mod subscribe;
 pub(crate) mod test_support;
 mod usage;
 mod view;
+mod waits;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -72,6 +74,7 @@ pub struct Groups {
     pub(crate) retention: retention::RetentionWatch,
     /// How far the members of groups at a growth's marks have come.
     reports: Mutex<marks::Reports>,
+    pub(crate) waits: waits::Waits,
 }
 
 impl Groups {
@@ -89,6 +92,7 @@ impl Groups {
             losses,
             retention,
             reports: Mutex::default(),
+            waits: waits::Waits::default(),
             node,
             metadata,
             ownership,

@@ -11,11 +11,17 @@ pub(super) struct Readers<'a> {
     pub(super) state: &'a GroupState,
     pub(super) holders: BTreeMap<PartitionId, &'a MemberId>,
     pub(super) reports: BTreeMap<PartitionId, PartitionReport>,
+    has_kafka_members: bool,
 }
 
 impl<'a> Readers<'a> {
     pub(super) fn of(state: &'a GroupState, reports: BTreeMap<MemberId, HandlerReport>) -> Self {
-        let mut readers = Self { state, holders: BTreeMap::new(), reports: BTreeMap::new() };
+        let mut readers = Self {
+            state,
+            holders: BTreeMap::new(),
+            reports: BTreeMap::new(),
+            has_kafka_members: state.has_kafka_members(),
+        };
         for (id, member) in &state.members {
             readers.holders.extend(member.assigned.keys().chain(member.revoking.keys()).map(|p| (*p, id)));
         }
@@ -35,6 +41,7 @@ impl<'a> Readers<'a> {
         Sample {
             committed: self.state.offsets.get(&id).map(|c| c.offset),
             is_read: is_held && !report.is_some_and(|report| report.paused),
+            obeys_marks: is_held && !self.has_kafka_members,
             failures: reported.max(failing.map_or(0, |record| record.failures.into())),
         }
     }

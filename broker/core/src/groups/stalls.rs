@@ -19,6 +19,8 @@ pub(super) struct Sample {
     pub(super) committed: Option<i64>,
     /// Whether a member holds it and has not paused it.
     pub(super) is_read: bool,
+    /// Whether a member holds it that waits at the marks of a growth. Kafka's clients do not.
+    pub(super) obeys_marks: bool,
     /// The failures that its member has reported.
     pub(super) failures: u64,
 }
@@ -97,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    const READ: Sample = Sample { committed: Some(7), is_read: true, failures: 0 };
+    const READ: Sample = Sample { committed: Some(7), is_read: true, obeys_marks: true, failures: 0 };
 
     /// Takes a sample after a second, and returns both durations in seconds.
     async fn next(stalls: &mut Stalls, sample: Sample, lag: i64) -> (u64, u64) {

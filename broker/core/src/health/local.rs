@@ -55,6 +55,7 @@ impl Diagnostics {
         }
         warnings.extend(self.erasure_warning());
         warnings.extend(self.group_warnings());
+        warnings.extend(self.mark_warnings());
         if self.access.is_open_by_default() {
             let text = "gives everybody who can connect full access, although nobody has asked for that";
             warnings.push(Finding::new(Reason::OpenByDefault, Subject::ThisBroker, text));

@@ -12,6 +12,7 @@ mod largest;
 mod last_known;
 mod limits;
 mod local;
+mod marks;
 mod members;
 mod mirrors;
 mod observe_members;

@@ -104,6 +104,7 @@ pub(crate) fn overview(d: v1::DescribeGroupResponse) -> GroupOverview {
     let partitions = d.offsets.into_iter().map(|o| PartitionOverview {
         topic: o.topic,
         partition: o.partition,
+        holds_group: o.unpassed_mark.is_some(),
         committed: known(o.committed),
         end: known(o.log_end),
         lag: known(o.lag),
@@ -143,6 +144,7 @@ fn progress(p: PartitionProgress) -> v1::GroupOffset {
         redriven_until: p.note.redriven_until,
         expiring_records: p.expiring_records,
         lost_records: p.lost_records,
+        unpassed_mark: p.unpassed_mark,
     }
 }
 

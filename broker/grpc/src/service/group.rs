@@ -196,6 +196,14 @@ impl Groups for GroupService {
         .await
     }
 
+    async fn lift_marks(&self, request: Request<v1::LiftMarksRequest>) -> Reply<v1::LiftMarksResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let topics = broker.groups().lift_marks(&ctx, &group_name(&r.group)?).await?;
+            Ok(v1::LiftMarksResponse { topics })
+        })
+        .await
+    }
+
     async fn set_group_paused(
         &self,
         request: Request<v1::SetGroupPausedRequest>,

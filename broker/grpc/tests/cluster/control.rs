@@ -122,6 +122,26 @@ async fn a_topic_is_as_wished_and_its_tombstone_gives_its_records_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_compacted_topic_grows_only_while_it_is_empty() {
+    let c = Cluster::start(3).await;
+    let b = c.broker("broker-0").await;
+    let compact = HashMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
+    let compacted = |name, partitions| v1::TopicWish { config: compact.clone(), ..wish(name, partitions, 1) };
+    apply(&b, vec![wish("full", 2, 1), compacted("empty", 2)]).await.unwrap();
+    b.produce("full", 1, &values("v", 3)).await.unwrap();
+    assert_eq!(done(&one(&b, compacted("empty", 3)).await), TopicDone::Changed);
+
+    assert_eq!(refused(&one(&b, compacted("full", 3)).await), "INVALID_ARGUMENT");
+    assert_eq!(done(&one(&b, compacted("full", 2)).await), TopicDone::Changed);
+    let config = HashMap::from([("growth.unordered.partitions".to_owned(), "3".to_owned())]);
+    let grow = v1::AlterTopicRequest { name: "full".into(), partitions: 3, config };
+    let refusal = b.admin().alter_topic(grow).await.unwrap_err();
+    assert!(refusal.message().contains("tidemill copy"), "{refusal}");
+    b.stop().await;
+    c.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_an_empty_topic_is_deleted_if_empty_and_a_purge_takes_the_ledgers() {
     let c = Cluster::start(3).await;
     let b = c.broker("broker-0").await;

@@ -206,3 +206,41 @@ async fn only_a_named_worker_has_its_credit_spread_over_the_keys() {
     b.stop().await;
     c.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_shows_the_partition_that_holds_it_at_the_marks_until_they_are_lifted() {
+    let c = Cluster::start(3).await;
+    let b = c.broker("a").await;
+    b.create("t", 2, &[]).await;
+    b.produce("t", 0, &values("v", 5)).await.unwrap();
+    let mut groups = GroupsClient::new(b.channel());
+    let join = v1::JoinGroupRequest {
+        group: "g".into(),
+        member: "m".into(),
+        subscription: Some(v1::Subscription { topics: vec!["t".into()], pattern: String::new() }),
+        session_timeout_ms: 600_000,
+        attempt: 1,
+        ..Default::default()
+    };
+    eventually("an assignment", async || {
+        Some(groups.join_group(join.clone()).await.ok()?.into_inner()).filter(|a| a.assigned.len() == 2)
+    })
+    .await;
+    let marks = async || -> Vec<Option<i64>> {
+        describe_group(&b).await.offsets.into_iter().map(|o| o.unpassed_mark).collect()
+    };
+    let lift = |group: &str| v1::LiftMarksRequest { group: group.into() };
+    assert_eq!(groups.lift_marks(lift("g")).await.unwrap().into_inner().topics, 0);
+
+    let grow = v1::AlterTopicRequest { name: "t".into(), partitions: 3, ..Default::default() };
+    b.admin().alter_topic(grow).await.unwrap();
+    eventually("no wait without newer records", async || (marks().await == [None; 3]).then_some(())).await;
+    b.produce("t", 2, &values("v", 1)).await.unwrap();
+    eventually("the wait", async || (marks().await == [Some(5), None, None]).then_some(())).await;
+    assert_eq!(groups.lift_marks(lift("g")).await.unwrap().into_inner().topics, 1);
+    assert_eq!(marks().await, [None; 3]);
+    let unknown = groups.lift_marks(lift("other")).await.unwrap_err();
+    assert!(unknown.message().contains("does not exist"), "{unknown}");
+    b.stop().await;
+    c.stop().await;
+}

@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod failing;
+mod marks;
 mod offsets;
 mod pause;
 mod reset;
@@ -50,6 +51,11 @@ pub enum GroupCommand {
     },
     /// Let a paused group or queue continue.
     Resume {
+        /// Group name.
+        name: String,
+    },
+    /// Let a group continue that waits for older records after partitions were added. It may then handle a key's records out of order.
+    LiftMarks {
         /// Group name.
         name: String,
     },
@@ -206,6 +212,7 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
             }
             GroupCommand::Pause { name } => pause::set(&groups, &name, true).await,
             GroupCommand::Resume { name } => pause::set(&groups, &name, false).await,
+            GroupCommand::LiftMarks { name } => marks::lift(&groups, &name).await,
             GroupCommand::DeadLetter(args) => Box::pin(failing::give_up(&client, args)).await,
             GroupCommand::Delete { name, confirm } => delete(&client, &name, confirm).await,
             GroupCommand::DeleteOffsets { name, topics, confirm, output } => {

@@ -12,7 +12,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, ClientError, v1};
 use tidemill_types::text::escape;
 
-use super::{dead_letters, failing, retention};
+use super::{dead_letters, failing, marks, retention};
 use crate::{progress, queue};
 
 /// Queues that `list` describes at once.
@@ -173,6 +173,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         text += &table::columns(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"], offsets);
     }
     text += &retention::losses(&d.offsets);
+    text += &marks::describe(name, &d.offsets);
     text += &progress::of_group(&d);
     text += &failing::describe(name, &d);
     let (dead_text, dead_letters) = Box::pin(dead_letters::describe(client, name, &d.dead_letters)).await;
@@ -197,7 +198,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             "member": o.member, "commitTimeMs": o.commit_time_ms, "metadata": o.metadata,
             "stalledMs": o.stalled_ms, "paused": o.paused, "failures": progress::failures_json(o.failures.as_ref()),
             "failingRecord": failing::json_of(o.failing), "redrivenUntil": o.redriven_until,
-            "expiringRecords": o.expiring_records, "lostRecords": o.lost_records,
+            "expiringRecords": o.expiring_records, "lostRecords": o.lost_records, "unpassedMark": o.unpassed_mark,
         })).collect::<Vec<_>>(),
     });
     table::object(form, &s.name, &text, &value)

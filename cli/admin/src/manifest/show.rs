@@ -91,6 +91,12 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
                 spec.insert("retentionOverflow".to_owned(), json!("Reject"))
             }
             "keyless.routing" if value == "zone" => spec.insert("keylessRouting".to_owned(), json!("Zone")),
+            // The field also covers later growths, which `topic alter --unordered` does not.
+            tidemill_types::growth::UNORDERED_KEY
+                if t.claim.is_some() && value.parse::<u32>() == Ok(t.partitions) =>
+            {
+                spec.insert("unorderedGrowth".to_owned(), json!(true))
+            }
             tidemill_types::mirror::READ_ONLY if value == "true" => {
                 spec.insert("readOnly".to_owned(), json!(true))
             }

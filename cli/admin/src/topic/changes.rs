@@ -7,7 +7,7 @@ use tidemill_client::{Client, v1};
 use tidemill_topic_config::{
     Defaults, add_waiting_messages, confirms, deleting_settings, deletions, described, predict,
 };
-use tidemill_types::{TopicConfig, hold::RESTORE_HOLD, setting::sentence};
+use tidemill_types::{TopicConfig, growth::is_unordered, hold::RESTORE_HOLD, setting::sentence};
 
 /// What cannot be undone in a requested change, if anything.
 pub(super) async fn irreversible(
@@ -48,7 +48,10 @@ pub(crate) fn consequence(
 ) -> Option<String> {
     let mut effects = Vec::new();
     if partitions > before.partitions {
-        effects.push("the new partitions can never be removed".to_owned());
+        effects.push(format!(
+            "the new partitions can never be removed, and keys move: {}",
+            order_of_moved_keys(after, partitions)
+        ));
     }
     let mut deleting = deletions(&described(&before.config), after, defaults);
     if before.waits_for_queues {
@@ -56,6 +59,15 @@ pub(crate) fn consequence(
     }
     effects.extend((!deleting.is_empty()).then(|| sentence(&deleting)));
     (!effects.is_empty()).then(|| format!("in topic {}, {}", before.name, effects.join("; ")))
+}
+
+/// What happens to the keys that move when a topic with this configuration grows to `partitions`.
+pub(crate) fn order_of_moved_keys(config: &TopicConfig, partitions: u32) -> &'static str {
+    if is_unordered(config, partitions) {
+        "the growth is unordered, so consumers can see a key's new records before its older ones"
+    } else {
+        "Tidemill's clients keep each key's order, but Kafka's clients and queues do not"
+    }
 }
 
 /// One line for each change, and for each requested number that the cluster replaced.

@@ -23,6 +23,7 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, Start, v1};
+use tidemill_types::growth::UNORDERED_KEY;
 
 use self::config::ConfigArgs;
 use crate::{
@@ -68,6 +69,10 @@ pub enum TopicCommand {
         /// New number of partitions, at least the current one. [default: unchanged]
         #[arg(long, short, value_parser = clap::value_parser!(u32).range(1..=100_000))]
         partitions: Option<u32>,
+        /// Do not keep the order of keys that move to another partition, so that no writer or consumer waits. Without --partitions,
+        /// this ends a growth whose writers wait for an unavailable partition.
+        #[arg(long)]
+        unordered: bool,
         /// Add partitions even if a Kubernetes Topic manages the topic. That object then stalls until its spec.partitions
         /// is raised to match.
         #[arg(long)]
@@ -137,16 +142,21 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 warn_of_unused(&client, &config, &topic).await;
                 print(output, vec![topic])
             }
-            TopicCommand::Alter { name, partitions, force, confirm, config, output } => {
-                let config = config.pairs();
-                if partitions.is_none() && config.is_empty() {
+            TopicCommand::Alter { name, partitions, unordered, force, confirm, config, output } => {
+                let mut config = config.pairs();
+                let changes_config = unordered || !config.is_empty();
+                if partitions.is_none() && !changes_config {
                     return Err(CliError::usage("topic alter", "no change was given")
                         .help("give --partitions, --retention, --retention-bytes or --config"));
                 }
                 let wanted = copies::given(&config);
-                let warnings =
-                    ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
+                let warnings = ownership::check(&client, &name, partitions, changes_config, force).await?;
                 let before = admin.describe([&name]).await?.topics.pop();
+                if unordered {
+                    let current = before.as_ref().map_or(1, |topic| topic.partitions.len());
+                    let count = partitions.map_or_else(|| current.to_string(), |count| count.to_string());
+                    config.push((UNORDERED_KEY.to_owned(), count));
+                }
                 if confirm.is_needed()
                     && let Some(question) = changes::irreversible(&client, &name, partitions, &config).await?
                 {

@@ -51,11 +51,14 @@ pub struct TopicSpec {
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self != '.' && self != '..' && (!self.startsWith('__') || self.startsWith('__debezium'))")
         .message("a topic name must not be '.' or '..', and names that start with two underscores are reserved")))]
     pub topic_name: Option<String>,
-    /// Number of partitions. It can only be increased.
+    /// Number of partitions. It can only be increased, and not while a compacted topic has records.
     #[serde(default = "one")]
     #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 100_000)))]
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self >= oldSelf").message("partitions cannot be decreased, because records never move between partitions")))]
     pub partitions: i32,
+    /// If true, adding partitions does not keep the order of the keys that move, and no writer or consumer waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unordered_growth: Option<bool>,
     /// Replication factor and ack quorum. Defaults to the Cluster's `topicDefaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,

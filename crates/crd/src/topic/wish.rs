@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_topic_config::Row;
-use tidemill_types::protection::TOPIC_KEY;
+use tidemill_types::{growth::UNORDERED_KEY, protection::TOPIC_KEY};
 
 use super::{CleanupPolicy, TopicSpec};
 use crate::cluster::TopicDefaults;
@@ -62,6 +62,12 @@ pub(crate) fn wish(
         config.insert(key.clone(), value.clone());
     }
     super::settings::add(spec, &mut config)?;
+    if spec.unordered_growth == Some(true)
+        && config.insert(UNORDERED_KEY.to_owned(), partitions.to_string()).is_some()
+    {
+        let field = format!("spec.config[{UNORDERED_KEY}]");
+        return Err(invalid(&field, "spec.unorderedGrowth is set too: remove one of them"));
+    }
     super::schema::add(spec.schema.as_ref(), &mut config)?;
     // The Cluster's default may protect it too.
     if spec.is_protected(defaults) {
@@ -247,6 +253,17 @@ mod tests {
                 expected
             );
         }
+    }
+
+    #[test]
+    fn an_unordered_growth_reaches_up_to_the_partitions_of_the_spec() {
+        let of = |fields: &str| {
+            wish("a", &spec(&format!("clusterRef: {{name: demo}}\npartitions: 6\n{fields}")), None)
+        };
+        assert_eq!(of("unorderedGrowth: true").unwrap().config[UNORDERED_KEY], "6");
+        assert!(!of("unorderedGrowth: false").unwrap().config.contains_key(UNORDERED_KEY));
+        let twice = of("unorderedGrowth: true\nconfig: {growth.unordered.partitions: '9'}").unwrap_err();
+        assert!(twice.why.contains("spec.unorderedGrowth"), "{twice}");
     }
 
     #[test]

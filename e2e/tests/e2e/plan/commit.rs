@@ -107,6 +107,13 @@ impl Commit {
                 new[place]["spec"][field] = value;
             }
         }
+        // A compacted topic with records refuses to grow, and so refuses the other changes of its object too.
+        let compacts = |topic: &Value| topic["spec"]["cleanupPolicy"] != "Delete";
+        if (compacts(&base[ORDERS]) || compacts(&new[ORDERS]))
+            && let Some(spec) = new[ORDERS].get_mut("spec").and_then(Value::as_object_mut)
+        {
+            spec.remove("partitions");
+        }
         let elsewhere = vec![
             of("Topic", "team", json!({})),
             of("Topic", "jobs", json!({"retention": {"time": "Unlimited"}})),

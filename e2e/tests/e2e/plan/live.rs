@@ -67,6 +67,8 @@ async fn a_plan_counts_what_it_deletes_and_knows_undeclared_topics() -> Result<(
     // The Cluster's default is in another folder, and stays in force.
     let grown = [topic("team", json!({"partitions": 2}))];
     check(&scene.plan(&elsewhere[..1], &grown)?, 0, "KeysMove", None, "grows");
+    let compacted = [topic("team", json!({"partitions": 2, "cleanupPolicy": "Compact"}))];
+    check(&scene.plan(&elsewhere[..1], &compacted)?, 2, "Rejected", None, "tidemill copy");
 
     // Only a cluster that a flag names can prove that a Cluster without `security` is closed.
     let mut exposed = base.clone();

@@ -27,7 +27,10 @@ use super::{
     readers::Readers,
     steps::{self, Step},
 };
-use crate::{manifest::topics::planned_spec, topic::changes::stored};
+use crate::{
+    manifest::topics::planned_spec,
+    topic::changes::{order_of_moved_keys, stored},
+};
 
 pub(super) fn plan(
     routes: &Routes<'_>,
@@ -171,7 +174,7 @@ fn apply(
         findings.add(&new.origin, Effect::UnknownDeletion, message.to_owned()).is_guess = true;
     }
     if after.partitions > before.partitions {
-        report_moved_keys(new, before.partitions, &after, readers, findings);
+        report_moved_keys(new, &before, &after, readers, findings);
     }
     super::exchanges::report_bindings(old, new, Topic::desired_bindings, findings);
 }
@@ -237,21 +240,24 @@ fn moved_percent(before: u32, after: u32) -> u32 {
 
 fn report_moved_keys(
     new: &Item<Topic>,
-    before: u32,
+    before: &v1::TopicState,
     after: &v1::TopicState,
     readers: &Readers<'_>,
     findings: &mut Findings,
 ) {
     let message = format!(
-        "topic {} grows from {before} to {} partitions, which cannot be undone; about {}% of its keys move to \
-         another partition, so consumers can see a key's new records before its older ones",
+        "topic {} grows from {} to {} partitions, which cannot be undone; about {}% of its keys move to \
+         another partition: {}",
         after.name,
+        before.partitions,
         after.partitions,
-        moved_percent(before, after.partitions)
+        moved_percent(before.partitions, after.partitions),
+        order_of_moved_keys(&stored(after), after.partitions)
     );
     let finding = findings.add(&new.origin, Effect::KeysMove, message);
-    if after.config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")) {
-        finding.detail(["Compaction keeps the old value of a moved key in its old partition.".to_owned()]);
+    if [before, after].into_iter().any(|topic| stored(topic).cleanup.policy.compacts()) {
+        let refusal = "It is compacted, so the change is refused if it has records. Then fill a new topic with `tidemill copy`.";
+        finding.detail([refusal.to_owned()]);
     }
     finding.detail(readers.of(&new.object).map(|group| format!("{} reads it.", group.origin.id)));
 }

@@ -263,7 +263,7 @@ mod tests {
         RunRecoveryStep RunMirrorRequest AcquireOperatorEpoch QuorumStatus ChangeQuorum AnnounceRestart RaiseFeatureLevel \
         LowerTime CreateTopic CreateExchange Bind ApplyVirtualHost ResumeQueue ReleaseClaims ReleaseExchange ReleaseBindings Send Publish \
         Receive ReceiveStream Acknowledge Release Reject Extend RedriveQueue RedriveMessages Subscribe JoinGroup Heartbeat \
-        LeaveGroup CommitOffsets ResetOffsets SetGroupPaused DeadLetterRecord DeadLetterMessages";
+        LeaveGroup CommitOffsets ResetOffsets SetGroupPaused LiftMarks DeadLetterRecord DeadLetterMessages";
 
     #[test]
     fn every_request_of_the_api_is_drawn_or_listed() {

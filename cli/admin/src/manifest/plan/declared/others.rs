@@ -24,6 +24,8 @@ pub(super) static TOPIC: &[Row] = &[
     BINDINGS,
     DELETION_POLICY,
     ("spec", "purgeAfter", Harmless),
+    // It takes effect only with more partitions, and the plan of that change reports it.
+    ("spec", "unorderedGrowth", Harmless),
     ("spec", "topicName", Immutable),
     ("spec", "adoption", Rule(UnknownDeletion)),
     ("spec", "partitions", Rule(KeysMove)),

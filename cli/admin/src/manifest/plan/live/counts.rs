@@ -132,7 +132,7 @@ async fn count(client: &Client, measure: &Measure) -> Result<(u64, String), Clie
 }
 
 /// How many offsets a topic has, and how many of them are in `part`.
-async fn of_topic(
+pub(super) async fn of_topic(
     client: &Client,
     name: &str,
     partitions: u32,

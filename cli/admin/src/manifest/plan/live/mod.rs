@@ -15,6 +15,7 @@ mod clusters;
 mod connection;
 mod counts;
 mod groups;
+mod growth;
 mod observation;
 mod policies;
 mod state;
@@ -128,6 +129,7 @@ async fn ask(
         seen.known.insert(comparison.cluster.clone());
     }
     Box::pin(groups::compare(&client, &comparison, &mut seen)).await?;
+    Box::pin(growth::compare(&client, &comparison, &mut seen)).await;
     Box::pin(policies::compare(&client, &comparison, &mut seen)).await?;
     Box::pin(counts::fill(&client, connection.global.timeout, &mut seen.all)).await;
     if topics::is_foreign(&comparison) {

@@ -247,6 +247,15 @@ fn moved_keys_name_their_share_and_their_readers() {
 }
 
 #[test]
+fn a_growth_says_whether_it_keeps_the_order_and_whether_it_may_be_refused() {
+    let grown = |spec| find(&plan(&[topic("data/a", json!({}))], &[topic("data/a", spec)]), KeysMove).clone();
+    assert!(grown(json!({"partitions": 2})).message.contains("keep each key's order"));
+    assert!(grown(json!({"partitions": 2, "unorderedGrowth": true})).message.contains("is unordered"));
+    let compacted = grown(json!({"partitions": 2, "cleanupPolicy": "Compact"}));
+    assert!(compacted.details[0].contains("tidemill copy"), "{compacted:?}");
+}
+
+#[test]
 fn a_removal_follows_the_deletion_policy() {
     let schema = json!({"type": "Avro", "definition": "\"int\"", "deletionPolicy": "Delete"});
     for (kind, spec, expected) in [

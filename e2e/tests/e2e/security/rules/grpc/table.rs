@@ -148,6 +148,7 @@ fn groups() -> Vec<Rule> {
         rule("v1.Groups/FetchOffsets", &["describe:group:g", "describe:topic:orders"], Succeeds, &v1::FetchOffsetsRequest { group: "g".into(), partitions: vec![partition], ..Default::default() }),
         rule("v1.Groups/ResetOffsets", &["read:group:g", "read:topic:orders"], Succeeds, &v1::ResetOffsetsRequest { group: "g".into(), to: Some(To::Earliest(true)), execute: true, ..Default::default() }),
         rule("v1.Groups/SetGroupPaused", &["manage:group:g"], Passes, &v1::SetGroupPausedRequest { group: "g".into(), paused: false }),
+        rule("v1.Groups/LiftMarks", &["manage:group:g"], Passes, &v1::LiftMarksRequest { group: "g".into() }),
         rule("v1.Groups/DeadLetterRecord", &["read:group:g", "read:topic:orders", "write:topic:jobs"], Passes, &v1::DeadLetterRecordRequest { group: "g".into(), topic: "orders".into(), dead_letter_topic: "jobs".into(), ..Default::default() }),
         rule("v1.Groups/ListGroups", &["describe:group:billing"], Lists("billing"), &()),
         rule("v1.Groups/DescribeGroup", &["describe:group:g"], Succeeds, &v1::DescribeGroupRequest { group: "g".into() }),

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_partition_log::LogState;
-use tidemill_types::{ErrorCode, Offset, PartitionId, TopicName};
+use tidemill_types::{ErrorCode, Offset, PartitionId, TopicConfig, TopicName, TopicRecord, mirror};
 
-use super::Control;
+use super::Admin;
 use crate::{
     access::RequestContext, api::PartitionDescription, error::RequestError, metadata::live_owner,
-    routing::BACKOFF,
+    routing::BACKOFF, topic_settings::compacted_growth,
 };
 
 /// Partitions that are checked at the same time.
@@ -17,13 +17,32 @@ const CONCURRENCY: usize = 16;
 /// How long a partition may take to have an owner, and that owner to learn of the deletion.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Control {
+impl Admin {
+    /// Refuses more partitions for a topic with records that is compacted before or after the change.
+    pub(crate) async fn check_compacted_growth(
+        &self,
+        ctx: &RequestContext,
+        old: &TopicRecord,
+        (partitions, config): (u32, &TopicConfig),
+    ) -> Result<(), RequestError> {
+        let compacts = old.config.cleanup.policy.compacts() || config.cleanup.policy.compacts();
+        // A mirror topic follows its source. A rebuild finds no empty partitions, so a manifest must be able to add them again.
+        let is_exempt = mirror::is_mirrored(&old.config) || old.config.is_unknown();
+        if partitions <= old.partitions || !compacts || is_exempt {
+            return Ok(());
+        }
+        match Box::pin(self.check_empty(ctx, &old.name, false)).await {
+            Err(e) if e.code() == ErrorCode::TopicNotEmpty => Err(compacted_growth(old.name.as_str()).into()),
+            checked => checked,
+        }
+    }
+
     /// Succeeds if the topic has no records or does not exist. With `deleted`, only an owner that knows of the deletion counts,
     /// because it accepts no more writes.
     ///
     /// # Errors
     /// `TOPIC_NOT_EMPTY`, or `NO_OWNER` if an owner did not respond.
-    pub(super) async fn check_empty(
+    pub(crate) async fn check_empty(
         &self,
         ctx: &RequestContext,
         name: &TopicName,
@@ -53,7 +72,7 @@ impl Control {
         loop {
             // The owner holds this request briefly while it is behind the quorum or taking the partition over.
             let PartitionDescription { status, chain, .. } =
-                match self.admin.describe_partition(&ctx, name.as_str(), partition).await {
+                match self.describe_partition(&ctx, name.as_str(), partition).await {
                     Err(e) if e.code() == ErrorCode::UnknownTopic => return Ok(()),
                     described => described?,
                 };
