@@ -10,6 +10,7 @@ pub mod fifo;
 pub mod forced;
 pub mod gc;
 pub mod group;
+pub mod growth;
 pub mod hash;
 pub mod model;
 pub mod offload;

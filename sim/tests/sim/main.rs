@@ -5,6 +5,7 @@ mod classic_model;
 mod fifo;
 mod gc;
 mod group_model;
+mod growth;
 mod holds;
 mod model_bookie;
 mod model_meta;
