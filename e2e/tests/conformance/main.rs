@@ -9,6 +9,7 @@ mod consuming;
 mod dead_letters;
 mod errors;
 mod faults;
+mod growing;
 mod history;
 mod http_proxy;
 mod load_balancers;

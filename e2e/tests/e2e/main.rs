@@ -1,5 +1,6 @@
 //! Tests that start clusters of real `tidemill` processes on this machine.
 
+mod added_partitions;
 mod changed_topics;
 mod chaos;
 mod comfort;

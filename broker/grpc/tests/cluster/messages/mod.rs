@@ -6,6 +6,7 @@ mod cuts;
 mod dead_letters;
 mod failover;
 mod filter;
+mod growth;
 mod keyless;
 mod membership;
 mod pattern;

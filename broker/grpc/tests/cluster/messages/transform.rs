@@ -8,7 +8,7 @@ use super::{
     *,
 };
 
-const OUT: &str = "out";
+pub(super) const OUT: &str = "out";
 
 fn transforming(start: v1::ConsumeStreamStart) -> v1::ConsumeStreamStart {
     v1::ConsumeStreamStart { transform: true, ..start }
@@ -41,7 +41,7 @@ fn outputs(topic: &str, records: Vec<v1::Record>, sources: Vec<i64>) -> Vec<v1::
 }
 
 /// Passes these inputs, each with a copy as its output.
-fn copies(assignment: u64, inputs: std::ops::Range<usize>) -> v1::PartitionUpdate {
+pub(super) fn copies(assignment: u64, inputs: std::ops::Range<usize>) -> v1::PartitionUpdate {
     let sources: Vec<i64> = inputs.clone().map(|n| i64::try_from(n).unwrap()).collect();
     let end = sources.last().unwrap() + 1;
     v1::PartitionUpdate { outputs: outputs(OUT, numbered(inputs), sources), ..processed(assignment, end) }

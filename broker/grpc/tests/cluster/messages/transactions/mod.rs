@@ -10,7 +10,7 @@ use tonic::{Code, Response, Status};
 use super::*;
 use crate::harness::{code, field};
 
-async fn start() -> Three {
+pub(super) async fn start() -> Three {
     let t = Three::start().await;
     t.brokers[0].control().raise_feature_level(v1::RaiseFeatureLevelRequest::default()).await.unwrap();
     t
@@ -26,12 +26,12 @@ async fn retried<T>(request: impl AsyncFn() -> Result<Response<T>, Status>) -> R
     eventually("a response", async || Some(request().await).filter(settled)).await.map(Response::into_inner)
 }
 
-async fn init(b: &Broker, id: &str, timeout_ms: u32) -> Result<v1::Transaction, Status> {
+pub(super) async fn init(b: &Broker, id: &str, timeout_ms: u32) -> Result<v1::Transaction, Status> {
     let request = v1::InitTransactionsRequest { transactional_id: id.into(), timeout_ms };
     Ok(retried(async || transactions(b).init_transactions(request.clone()).await).await?.transaction.unwrap())
 }
 
-async fn publish_in(
+pub(super) async fn publish_in(
     b: &Broker,
     t: &v1::Transaction,
     topic: &str,
@@ -41,7 +41,11 @@ async fn publish_in(
     Ok(stub(b).publish(request).await?.into_inner().transaction.unwrap())
 }
 
-async fn commit_with(b: &Broker, t: &v1::Transaction, token: &[u8]) -> Result<v1::Transaction, Status> {
+pub(super) async fn commit_with(
+    b: &Broker,
+    t: &v1::Transaction,
+    token: &[u8],
+) -> Result<v1::Transaction, Status> {
     let request =
         v1::CommitTransactionRequest { transaction: Some(t.clone()), token: token.to_vec(), no_wait: false };
     Ok(retried(async || transactions(b).commit_transaction(request.clone()).await)
@@ -50,7 +54,7 @@ async fn commit_with(b: &Broker, t: &v1::Transaction, token: &[u8]) -> Result<v1
         .unwrap())
 }
 
-async fn abort(b: &Broker, t: &v1::Transaction) -> Result<v1::Transaction, Status> {
+pub(super) async fn abort(b: &Broker, t: &v1::Transaction) -> Result<v1::Transaction, Status> {
     let request = v1::AbortTransactionRequest { transaction: Some(t.clone()) };
     Ok(retried(async || transactions(b).abort_transaction(request.clone()).await).await?.transaction.unwrap())
 }
