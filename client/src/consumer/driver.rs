@@ -7,7 +7,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::ErrorCode;
+use tidemill_proto::v1;
+use tidemill_types::{ErrorCode, user::Permission};
 use tokio::{
     sync::Notify,
     task::{AbortHandle, JoinSet},
@@ -19,12 +20,14 @@ use super::{
     ConsumerConfig, Start, TopicPartition,
     budget::{Budget, Share},
     fetch::{self, Asked, Fetched},
+    marks::HELD_INTERVAL,
     start,
     state::{Line, Part, Ready, State},
     tail::Tail,
 };
 use crate::{
     At, Client, ClientError,
+    call::rpc,
     offsets::{MAX_PER_CALL, unknown_partition},
     topology::TopicFacts,
 };
@@ -53,6 +56,7 @@ enum Done {
     StartedTogether(Vec<(Asked, Option<i64>)>),
     Topic(Arc<str>, Result<TopicFacts, ClientError>),
     Checked(Vec<(Arc<str>, TopicFacts)>),
+    Marks(String, u64, Result<v1::CheckMarksResponse, ClientError>),
 }
 
 /// The work that one look at all partitions found.
@@ -85,13 +89,12 @@ pub(super) struct Driver {
     /// Of the lines that have no fetch on its way.
     tails: HashMap<Line, Tail>,
     refreshing: HashSet<Arc<str>>,
-    /// When the topics are next checked for changes; `None` while a check runs.
-    follow_at: Option<Instant>,
+    /// When the topics were last checked for changes; `None` while a check runs.
+    checked_at: Option<Instant>,
 }
 
 impl Driver {
     pub(super) fn start(shared: Arc<Shared>) {
-        let follow_at = Some(Instant::now() + shared.config.follow_every);
         let driver = Self {
             shared,
             tasks: JoinSet::new(),
@@ -99,7 +102,7 @@ impl Driver {
             fetches: 0,
             tails: HashMap::new(),
             refreshing: HashSet::new(),
-            follow_at,
+            checked_at: Some(Instant::now()),
         };
         tokio::spawn(driver.run());
     }
@@ -130,9 +133,9 @@ impl Driver {
         let mut state = self.shared.state.lock();
         let mut waiting: HashSet<Line> = HashSet::new();
         let topology = &self.shared.client.inner.topology;
-        for (source, _) in
-            state.partitions.iter().filter(|(_, p)| p.wants(now) && p.start.is_none() && p.stale.is_none())
-        {
+        for (source, _) in state.partitions.iter().filter(|(source, p)| {
+            p.wants(now) && p.start.is_none() && p.stale.is_none() && !state.marks.holds(source, p)
+        }) {
             if let Some(owner) = topology.route(&source.topic, source.partition).and_then(|(r, _)| r.owner) {
                 waiting.insert(Line::of(owner, source));
             }
@@ -157,8 +160,11 @@ impl Driver {
         let shared = self.shared.clone();
         let mut state = shared.state.lock();
         let mut plan = Plan::default();
-        for (source, part) in &mut state.partitions {
-            self.plan_partition(&mut plan, source, part, now);
+        let State { partitions, marks, .. } = &mut *state;
+        for (source, part) in partitions {
+            if !marks.holds(source, part) {
+                self.plan_partition(&mut plan, source, part, now);
+            }
         }
         for source in std::mem::take(&mut plan.recreated) {
             self.restart(&mut state, source);
@@ -171,8 +177,9 @@ impl Driver {
         }
         // A stream that nobody reads would fill the window of the connection, which others share.
         self.tails.values_mut().for_each(Tail::close);
-        let next_check = self.check_topics(&state, now);
-        plan.wake.into_iter().chain(next_check).min()
+        let next_check = self.check_topics(&mut state, now);
+        let next_report = self.check_marks(&mut state, now);
+        plan.wake.into_iter().chain(next_check).chain(next_report).min()
     }
 
     /// Decides what a partition needs next: to wait, its start offset, or records.
@@ -288,18 +295,47 @@ impl Driver {
     }
 
     /// Checks the assigned topics for changes if that is due. Otherwise returns when it will be.
-    fn check_topics(&mut self, state: &State, now: Instant) -> Option<Instant> {
-        let at = self.follow_at.filter(|_| !state.partitions.is_empty())?;
+    fn check_topics(&mut self, state: &mut State, now: Instant) -> Option<Instant> {
+        let every = self.shared.config.follow_every;
+        let max_age = if state.marks.is_pending() { every.min(HELD_INTERVAL) } else { every };
+        let at = self.checked_at.filter(|_| !state.partitions.is_empty())? + max_age;
         if at > now {
             return Some(at);
         }
-        self.follow_at = None;
+        self.checked_at = None;
         let topics: BTreeSet<_> = state.partitions.keys().map(|p| p.topic.clone()).collect();
-        let (client, max_age) = (self.shared.client.clone(), self.shared.config.follow_every);
+        state.marks.retain(&topics);
+        let client = self.shared.client.clone();
         self.tasks.spawn(async move {
             Done::Checked(client.inner.topology.check(&client, Vec::from_iter(topics), max_age).await)
         });
         None
+    }
+
+    /// Tells the group's coordinator how far this member has come, if that is due. Returns when it is next.
+    fn check_marks(&mut self, state: &mut State, now: Instant) -> Option<Instant> {
+        let (due, next) = state.marks.due_checks(&state.partitions, now);
+        for (restart, request) in due {
+            let client = self.shared.client.clone();
+            self.tasks.spawn(async move {
+                let (group, topic) = (request.group.clone(), request.topic.clone());
+                let what = format!("check the marks of topic {topic} for group {group}");
+                let check = rpc!(groups.check_marks(request));
+                let response = client.call_coordinator(&group, Permission::Read, &what, check).await;
+                Done::Marks(topic, restart, response)
+            });
+        }
+        next
+    }
+
+    /// Takes over a topic's growths from the cache, with the partitions that they have added.
+    fn learn_growths(&self, state: &mut State, topic: &Arc<str>) {
+        if let Some((facts, growths)) = self.shared.client.inner.topology.growths(topic)
+            && state.marks.learn(topic, facts.id, growths)
+        {
+            state.follow(topic, facts);
+            self.shared.changed.notify_one();
+        }
     }
 
     fn done(&mut self, done: Done) {
@@ -344,14 +380,24 @@ impl Driver {
             }
             Done::Topic(topic, described) => {
                 self.refreshing.remove(&topic);
+                self.learn_growths(&mut state, &topic);
                 self.described(&mut state, &topic, &described);
             }
             Done::Checked(topics) => {
-                self.follow_at = Some(Instant::now() + shared.config.follow_every);
+                self.checked_at = Some(Instant::now());
                 for (topic, facts) in topics {
                     state.follow(&topic, facts);
+                    self.learn_growths(&mut state, &topic);
                 }
             }
+            Done::Marks(topic, restart, response) => {
+                if state.marks.checked(&topic, restart, response, Instant::now()) {
+                    shared.changed.notify_one();
+                }
+            }
+        }
+        if state.pass_marks() {
+            shared.changed.notify_one();
         }
         drop(state);
         shared.came.notify_one();
@@ -390,6 +436,7 @@ impl Driver {
         let message = format!("topic {} was deleted and re-created; reading it from the start", source.topic);
         let error = ClientError { retryable: true, ..ClientError::new(ErrorCode::UnknownTopic, message) };
         state.report(&source, generation, error);
+        state.marks.restart(&source.topic);
         state.partitions.insert(source, Part::new(generation, Start::Earliest));
         self.shared.came.notify_one();
     }
@@ -400,7 +447,19 @@ impl Driver {
             asked.into_iter().map(|a| (a.source.clone(), a)).collect();
         for f in fetched {
             missing.remove(&f.asked.source);
+            let topic = &f.asked.source.topic;
+            if !state.marks.knows(topic, f.grown_to) {
+                self.learn_growths(state, topic);
+            }
             match f.result {
+                // P6. The retry describes the topic first.
+                Ok(_) if !state.marks.knows(topic, f.grown_to) => {
+                    let why = format!(
+                        "fetch {}: the topic has grown, and its marks are not known yet",
+                        f.asked.source
+                    );
+                    self.failed(state, &f.asked, &ClientError::new(ErrorCode::NotReady, why));
+                }
                 Ok(decoded) => {
                     state.turn += 1;
                     let turn = state.turn;

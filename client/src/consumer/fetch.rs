@@ -48,6 +48,8 @@ impl Asked {
 /// What came for it.
 pub(super) struct Fetched {
     pub(super) asked: Asked,
+    /// The count after the latest growth that the owner knows, or 0.
+    pub(super) grown_to: u32,
     pub(super) result: Result<Decoded, ClientError>,
 }
 
@@ -113,7 +115,11 @@ pub(super) async fn fetch(
             tokio::task::yield_now().await;
         }
         decoded += p.batches.iter().map(|b| b.batch.len()).sum::<usize>();
-        out.push(Fetched { asked: (*asked).clone(), result: one(asked, p, &limits, &mut share) });
+        out.push(Fetched {
+            asked: (*asked).clone(),
+            grown_to: p.grown_to,
+            result: one(asked, p, &limits, &mut share),
+        });
     }
     share.release_unused();
     Ok((out, share))

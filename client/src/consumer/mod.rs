@@ -11,12 +11,17 @@ mod decode;
 mod driver;
 mod event;
 mod fetch;
+mod marks;
 mod records;
 mod start;
 mod state;
 mod tail;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -30,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use self::{
     budget::Budget,
     driver::{Driver, Shared},
+    marks::{HELD_INTERVAL, Judge, Marks},
     state::{Part, State},
 };
 use crate::{At, Client, ClientError, OffsetQuery, OffsetResult};
@@ -56,12 +62,13 @@ impl Drop for Consumer {
 
 impl Consumer {
     pub(crate) fn start(client: Client, config: ConsumerConfig, group: String) -> Self {
+        let judge = if group.is_empty() { Judge::Nobody } else { Judge::Group(group.clone()) };
         let shared = Arc::new(Shared {
             client,
             budget: Budget::new(&config),
             config,
             group,
-            state: Mutex::new(State::default()),
+            state: Mutex::new(State { marks: Marks::new(judge), ..State::default() }),
             changed: Notify::new(),
             came: Notify::new(),
             stop: CancellationToken::new(),
@@ -76,7 +83,7 @@ impl Consumer {
         self.filter = filter;
     }
 
-    /// Replaces the assignment.
+    /// Replaces the assignment. Each partition is read on its own, so a key's records can be out of order if its topic has grown.
     ///
     /// # Errors
     /// More than 100 000 partitions, a partition that is listed twice, or a negative offset.
@@ -91,6 +98,9 @@ impl Consumer {
     }
 
     /// Assigns all partitions of topics; partitions that are added later come in by themselves, from their beginning.
+    ///
+    /// If a topic has grown, its later records wait until polls have returned the earlier ones of all partitions, which keeps each key's
+    /// order. A partition that is paused or stopped before that point therefore holds the others there.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, no answer within the client's deadline, or as [`Self::assign`].
@@ -109,6 +119,25 @@ impl Consumer {
             followed.push(topic);
         }
         self.replace(wanted, followed)
+    }
+
+    /// Keeps each key's order among the partitions of the last [`Self::assign`], as [`Self::assign_topics`] does. Call it before the
+    /// first poll. A partition holds no other once its position has reached its offset in `ends`, if it has one.
+    pub fn keep_key_order(&mut self, ends: impl IntoIterator<Item = (TopicPartition, i64)>) {
+        let ends: HashMap<_, _> = ends.into_iter().collect();
+        let mut state = self.shared.state.lock();
+        state.marks = Marks::new(Judge::Positions);
+        // What was fetched so far was not checked for growths.
+        let generation = state.generation();
+        for (source, part) in &mut state.partitions {
+            part.generation = generation;
+            part.end = ends.get(source).copied();
+            if let Some(start) = part.position.map(Start::Offset).or(part.start) {
+                part.begin(start);
+            }
+        }
+        drop(state);
+        self.shared.changed.notify_one();
     }
 
     fn replace(
@@ -130,6 +159,7 @@ impl Consumer {
             }
         }
         state.partitions = partitions;
+        state.marks = Marks::new(if followed.is_empty() { Judge::Nobody } else { Judge::Positions });
         state.followed = followed;
         drop(state);
         self.shared.changed.notify_one();
@@ -141,8 +171,16 @@ impl Consumer {
         let mut state = self.shared.state.lock();
         let part = Part { topic_id, in_group: true, ..Part::new(state.generation(), start) };
         state.partitions.insert(source.clone(), part);
+        state.marks.restart(&source.topic);
         drop(state);
         self.shared.changed.notify_one();
+    }
+
+    /// A member polls, and has committed these offsets. Returns whether a partition waits at a mark for a commit.
+    pub(crate) fn note_poll(&mut self, committed: &BTreeMap<TopicPartition, i64>) -> bool {
+        let mut state = self.shared.state.lock();
+        let State { partitions, marks, .. } = &mut *state;
+        marks.note_poll(partitions, committed, Instant::now())
     }
 
     /// Nothing of the partition is fetched or given any more; its position stays readable.
@@ -179,6 +217,7 @@ impl Consumer {
     }
 
     /// [`Self::poll`]. With `returns_after_skip`, it returns early and empty once the filter has moved a position.
+    /// A group's member also returns early while it has to call [`Self::note_poll`].
     /// It reads at most `max_records`, and also returns how many it has read, including those that the filter drops.
     pub(crate) fn poll_with(
         &mut self,
@@ -187,16 +226,20 @@ impl Consumer {
         max_records: usize,
     ) -> BoxFuture<'_, Result<(Vec<Event>, usize), ClientError>> {
         Box::pin(async move {
-            let until = Instant::now() + timeout;
+            let started = Instant::now();
+            let mut until = started + timeout;
             loop {
                 let mut room = max_records;
                 let (mut events, assigned) = {
                     let mut state = self.shared.state.lock();
                     let held = state.ready.len();
                     let events = state.take(&mut room);
-                    if state.ready.len() < held {
-                        // Room for the next fetch.
+                    if state.pass_marks() || state.ready.len() < held {
+                        // There is more to fetch, or room for it.
                         self.shared.changed.notify_one();
+                    }
+                    if state.marks.needs_reports() {
+                        until = until.min(started + HELD_INTERVAL);
                     }
                     (events, !state.partitions.is_empty())
                 };
@@ -229,7 +272,9 @@ impl Consumer {
     pub fn last_error(&self) -> Option<ClientError> {
         let state = self.shared.state.lock();
         let failing = state.partitions.iter().filter(|(_, part)| !part.paused && part.last_error.is_some());
-        failing.min_by_key(|(source, _)| *source).and_then(|(_, part)| part.last_error.as_deref().cloned())
+        let first =
+            failing.min_by_key(|(source, _)| *source).and_then(|(_, part)| part.last_error.as_deref());
+        first.or_else(|| state.marks.last_error()).cloned()
     }
 
     /// Goes on elsewhere; what was buffered of the partition is dropped.
@@ -248,6 +293,8 @@ impl Consumer {
                     part.topic_id = 0;
                 }
             }
+            state.marks.restart(&source.topic);
+            state.pass_marks();
             Ok(())
         })
     }

@@ -7,7 +7,11 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{ConsumedBatch, Event, Start, TopicPartition, budget::Share};
+use super::{
+    ConsumedBatch, Event, Start, TopicPartition,
+    budget::Share,
+    marks::{Marks, Progress},
+};
 use crate::{ClientError, topology::TopicFacts};
 
 /// Fetches of one line that may be on their way or buffered.
@@ -34,6 +38,7 @@ pub(super) struct State {
     pub(super) partitions: HashMap<TopicPartition, Part>,
     /// Topics whose new partitions come in by themselves.
     pub(super) followed: Vec<Arc<str>>,
+    pub(super) marks: Marks,
     /// Fetched and not yet polled.
     pub(super) ready: VecDeque<Ready>,
     /// Fetches buffered, by line.
@@ -77,6 +82,9 @@ pub(super) struct Part {
     pub(super) fetch_at: i64,
     /// The next record for the caller; `None` while `start` is open.
     pub(super) position: Option<i64>,
+    /// The caller needs nothing from this offset on, so it passes the marks after it.
+    pub(super) end: Option<i64>,
+    pub(super) progress: Progress,
     pub(super) paused: bool,
     /// Waits for a seek.
     pub(super) stopped: bool,
@@ -110,6 +118,7 @@ impl Part {
             self.start = Some(start);
             self.position = None;
         }
+        self.progress = Progress::default();
         self.stopped = false;
         self.busy = false;
         self.not_before = None;
@@ -176,6 +185,35 @@ impl State {
         }
     }
 
+    /// Passes the marks that the positions have reached. Returns whether there were any.
+    pub(super) fn pass_marks(&mut self) -> bool {
+        self.marks.advance(&self.partitions)
+    }
+
+    /// Drops the records at and after the partition's limit, with everything that was fetched after them. They are fetched again later.
+    fn cut_at_mark(&mut self, staged: &mut Staged) {
+        let Some(limit) = self.marks.limit(&staged.source) else { return };
+        let Some(Event::Batch(batch)) = &mut staged.event else { return };
+        let Some(held) = batch.records.iter().map(|record| record.offset).find(|offset| *offset >= limit)
+        else {
+            return;
+        };
+        let generation = self.generation();
+        let Some(part) = self.current(&staged.source, staged.generation).filter(|part| !part.paused) else {
+            return;
+        };
+        part.generation = generation;
+        part.fetch_at = held;
+        part.busy = false;
+        part.stopped = false;
+        batch.records.keep_below(limit);
+        if batch.records.is_empty() {
+            staged.event = None;
+        }
+        staged.generation = generation;
+        staged.position = Some(held);
+    }
+
     /// Everything for the caller that is not paused, up to `room` records, which it counts down; moves the positions.
     pub(super) fn take(&mut self, room: &mut usize) -> Vec<Event> {
         let mut out = Vec::new();
@@ -185,12 +223,17 @@ impl State {
             while *room > 0
                 && let Some(mut staged) = ready.events.pop_front()
             {
+                self.cut_at_mark(&mut staged);
                 let Some(part) = self.current(&staged.source, staged.generation) else { continue };
                 if part.paused {
                     left.push_back(staged);
                     continue;
                 }
                 if let Some(Event::Batch(batch)) = &mut staged.event {
+                    let last = batch.records.get(*room - 1).or_else(|| batch.records.last());
+                    if let Some((first, last)) = batch.records.get(0).zip(last) {
+                        part.progress.deliver(first.offset, last.offset);
+                    }
                     if let Some(next) = batch.records.get(*room).map(|record| record.offset) {
                         let records = batch.records.take_first(std::mem::take(room));
                         let ConsumedBatch { append_time, high_watermark, .. } = *batch;

@@ -69,7 +69,7 @@ impl Client {
     }
 
     /// Calls the coordinator, follows it when it moves, and tries again what can succeed later, until the client's deadline.
-    pub(super) async fn call_coordinator<T, F, A>(
+    pub(crate) async fn call_coordinator<T, F, A>(
         &self,
         group: &str,
         permission: Permission,

@@ -41,6 +41,9 @@ pub(crate) use coordinator::Coordinators;
 pub use offsets::CommittedPosition;
 pub(crate) use recreated::KnownTopics;
 
+/// How soon automatic commits follow when a partition waits at a mark of its topic's growth. It also spaces their retries.
+const COMMIT_AT_MARK: Duration = Duration::from_millis(50);
+
 /// What a poll of a group's consumer gives.
 #[derive(Clone, Debug)]
 pub enum GroupEvent {
@@ -166,6 +169,8 @@ impl GroupConsumer {
     ///
     /// A poll returns at most 100 records at first, and then as many as the caller handles in a third of the rebalance timeout.
     ///
+    /// If a topic has grown, its later records wait until the group has finished the earlier ones, which keeps each key's order.
+    ///
     /// It has to be called at least every [`GroupConsumerConfig::max_poll_interval`], else the member leaves the group and
     /// its partitions go to others ([`GroupEvent::Lost`]).
     ///
@@ -186,6 +191,9 @@ impl GroupConsumer {
                 let events = self.follow()?;
                 if !events.is_empty() {
                     return Ok(events);
+                }
+                if self.consumer.note_poll(&self.committed) {
+                    self.commit_at = self.commit_at.min(Instant::now() + COMMIT_AT_MARK);
                 }
                 self.commit_when_due();
                 let reading = self.held.values().any(|h| h.reading);

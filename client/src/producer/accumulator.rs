@@ -1,5 +1,7 @@
 //! Where the records of one partition become batches.
 
+mod reroute;
+
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
@@ -10,11 +12,15 @@ use tidemill_record::{
 use tidemill_runtime::defaults;
 use tokio::time::Instant;
 
+pub(super) use self::reroute::{Routing, reroute};
 use super::{SendRecord, delivery::BatchState, memory::Share, topic::Sticky};
 
 /// A partition without a batch for so long takes a new producer id before its next one: the broker may have forgotten
 /// the old one, and nothing of it is undecided (2.1.5).
 const IDLE_IDENTITY: Duration = Duration::from_secs(defaults::PRODUCER_EXPIRY.as_secs() / 2);
+
+/// What a batch may have is decided by the caller's limits before the append.
+const LIMITS: Limits = Limits { batch: 256 << 20, inflated: 256 << 20, ..Limits::DEFAULT };
 
 /// Only so many records of a batch look whether it is overdue. The clock is slow beside a small record, and a producer that has more within
 /// its linger loses by twice as many batches what it would gain by their leaving sooner (docs/data-path.md).
@@ -76,6 +82,8 @@ pub(super) struct Accumulator {
     last_closed: Instant,
     /// Records taken so far.
     pub(super) taken: u64,
+    /// The number of partitions over which the keys that come here are routed.
+    pub(super) key_count: u32,
 }
 
 #[derive(Debug)]
@@ -84,6 +92,7 @@ struct Open {
     reserved: usize,
     born: Instant,
     due: Due,
+    routing: Routing,
 }
 
 /// Whether an open batch should have been closed.
@@ -107,6 +116,7 @@ pub(super) struct Closed {
     /// Records.
     pub(super) count: i32,
     pub(super) body: Body,
+    pub(super) routing: Routing,
 }
 
 /// The records of a closed batch.
@@ -131,8 +141,7 @@ pub(super) struct Appended {
 }
 
 fn builder() -> BatchBuilder {
-    // What a batch may have is decided by the caller's limits before the append.
-    BatchBuilder::new(Limits { batch: 256 << 20, inflated: 256 << 20, ..Limits::DEFAULT })
+    BatchBuilder::new(LIMITS)
 }
 
 impl Accumulator {
@@ -150,6 +159,7 @@ impl Accumulator {
             max_bytes: 0,
             last_closed: Instant::now(),
             taken: 0,
+            key_count: 0,
         }
     }
 
@@ -191,8 +201,10 @@ impl Accumulator {
             reserved: 0,
             born: Instant::now(),
             due: Due::No,
+            routing: Routing::default(),
         });
         open.reserved += reserved;
+        open.routing.note(record, index, self.key_count);
         let visited = open.due == Due::Held && record.key.is_none();
         if visited {
             open.due = Due::Visited(Instant::now());
@@ -277,6 +289,7 @@ impl Accumulator {
             born: open.born,
             count,
             body,
+            routing: open.routing,
         });
     }
 

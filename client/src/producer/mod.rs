@@ -10,7 +10,7 @@
 //! What makes it exactly once (2.1): a batch's bytes and sequences are fixed when it is sealed; only whole batches are
 //! sent again, from the first undecided one on, and never while one behind it is on its way. When a batch fails for
 //! good its sequence stays a gap, so what was sealed behind it fails too, and the partition goes on with a new
-//! producer id. Other partitions keep theirs.
+//! producer id. Other partitions keep theirs. Only after a growth are batches built again, once they are known to be unwritten.
 
 mod accumulator;
 mod close;

@@ -13,6 +13,7 @@ use super::{
     Delivery, Producer, ProducerError, SendRecord, TopicHandle,
     accumulator::Partition,
     shared::{FENCED, OPEN},
+    topic::Layout,
 };
 
 /// Most bytes that a record needs beside its key, value and headers.
@@ -124,28 +125,32 @@ impl Producer {
             self.shared.memory.release(&topic.state.share, reserved as usize);
             e
         };
-        let partitions = topic.state.partitions.load();
-        let partition = choose(topic, &partitions, record).map_err(give_back)?;
         let timestamp = record.timestamp.unwrap_or_else(now_ms);
         let max = topic.state.max_message_bytes.load(Ordering::Relaxed).min(self.shared.config.batch_bytes);
-        let done = {
+        let (done, lane, index) = loop {
+            let layout = topic.state.layout.load();
+            let partition = choose(topic, &layout, record).map_err(give_back)?;
             let mut acc = partition.acc.lock();
             // Under the lock: after `close` no batch is opened that nobody would send.
             if self.shared.state.load(Ordering::Acquire) != OPEN {
                 return Err(give_back(self.ended(topic)));
             }
-            acc.append(partition.index, record, timestamp, reserved as usize, max)
+            // Otherwise the driver has moved the keys since `layout` was loaded.
+            if acc.key_count == layout.key_count {
+                let done = acc.append(partition.index, record, timestamp, reserved as usize, max);
+                break (done, partition.lane, partition.index);
+            }
         };
         let done = done.map_err(|why| {
             // It may have closed a batch before it failed.
-            self.shared.announce(partition.lane);
+            self.shared.announce(lane);
             give_back(ProducerError::Invalid { topic: topic.state.name.clone(), why })
         })?;
         if done.announce {
-            self.shared.announce(partition.lane);
+            self.shared.announce(lane);
         }
         if done.closed {
-            topic.state.sticky.leave(partition.index);
+            topic.state.sticky.leave(index);
         }
         Ok(Delivery::new(done.state, done.index))
     }
@@ -163,19 +168,18 @@ impl Producer {
 #[inline]
 fn choose<'a>(
     topic: &TopicHandle,
-    partitions: &'a [Arc<Partition>],
+    layout: &'a Layout,
     record: &SendRecord<'_>,
 ) -> Result<&'a Arc<Partition>, ProducerError> {
-    let count = u32::try_from(partitions.len()).unwrap_or(u32::MAX);
-    let index = match (record.partition, record.key, NonZeroU32::new(count)) {
+    let index = match (record.partition, record.key, NonZeroU32::new(layout.key_count)) {
         (Some(index), _, _) => index,
         (None, Some(key), Some(count)) => partition_for_key(key, count),
         (None, _, _) => topic.state.sticky.current(),
     };
-    partitions.get(index as usize).ok_or_else(|| ProducerError::UnknownPartition {
+    layout.partitions.get(index as usize).ok_or_else(|| ProducerError::UnknownPartition {
         topic: topic.state.name.clone(),
         partition: index,
-        partitions: count,
+        partitions: layout.count(),
     })
 }
 

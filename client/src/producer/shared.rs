@@ -16,7 +16,7 @@ use super::{
     accumulator::{Accumulator, Identity, Partition},
     counters::Counting,
     memory::Memory,
-    topic::{Sticky, TopicState},
+    topic::{Layout, Sticky, TopicState},
 };
 use crate::topology::TopicFacts;
 
@@ -32,6 +32,8 @@ pub(super) struct Shared {
     pub(super) state: AtomicU8,
     /// A sender waits for memory: open batches are due now.
     pub(super) pressure: AtomicBool,
+    /// A topic has gained partitions, and the driver has not looked yet.
+    pub(super) has_grown: AtomicBool,
     /// Partitions that the driver has to look at; each at most once.
     pub(super) announced: Mutex<Vec<usize>>,
     pub(super) wake: Notify,
@@ -53,6 +55,7 @@ impl Shared {
             counting: Counting::default(),
             state: AtomicU8::new(OPEN),
             pressure: AtomicBool::new(false),
+            has_grown: AtomicBool::new(false),
             announced: Mutex::new(Vec::new()),
             wake: Notify::new(),
             partitions: Mutex::new(Vec::new()),
@@ -96,7 +99,7 @@ impl Shared {
                 id: facts.id.into(),
                 recreated: AtomicBool::new(false),
                 producer: Arc::as_ptr(self) as usize,
-                partitions: arc_swap::ArcSwap::default(),
+                layout: arc_swap::ArcSwap::default(),
                 sticky: Arc::new(Sticky::default()),
                 share: Arc::default(),
                 max_message_bytes: facts.max_message_bytes.into(),
@@ -118,14 +121,16 @@ impl Shared {
             Identity::Known { .. } if state.recreated.load(Ordering::Relaxed) => Identity::Wanted,
             first => first,
         };
-        let known = state.partitions.load();
-        if recreated || (known.len() as u64) < u64::from(facts.partitions) {
-            let mut grown = if recreated { Vec::new() } else { known.to_vec() };
+        let known = state.layout.load();
+        if recreated || known.count() < facts.partitions {
+            let mut grown = if recreated { Vec::new() } else { known.partitions.clone() };
+            let key_count = if grown.is_empty() { facts.partitions } else { known.key_count };
             let mut all = self.partitions.lock();
             while let Ok(index) = u32::try_from(grown.len())
                 && index < facts.partitions
             {
-                let acc = Accumulator::new(identity, self.config.compression, self.config.linger);
+                let mut acc = Accumulator::new(identity, self.config.compression, self.config.linger);
+                acc.key_count = key_count;
                 let partition = Arc::new(Partition {
                     lane: all.len(),
                     topic: state.name.clone(),
@@ -139,9 +144,13 @@ impl Shared {
                 grown.push(partition);
             }
             drop(all);
-            let first = known.is_empty();
+            let first = known.partitions.is_empty();
             state.sticky.set_count(facts.partitions);
-            state.partitions.store(Arc::new(grown));
+            state.layout.store(Arc::new(Layout { partitions: grown, key_count }));
+            if key_count < facts.partitions {
+                self.has_grown.store(true, Ordering::Release);
+                self.wake.notify_one();
+            }
             if first {
                 // Producers that start together do not all begin with the same partition.
                 state.sticky.leave(0);

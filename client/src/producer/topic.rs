@@ -26,7 +26,7 @@ impl TopicHandle {
     /// Partitions as far as the producer knows.
     #[must_use]
     pub fn partitions(&self) -> u32 {
-        u32::try_from(self.state.partitions.load().len()).unwrap_or(u32::MAX)
+        self.state.layout.load().count()
     }
 
     /// Whether the producer has seen the topic deleted and created again. Records that it wrote before that are gone.
@@ -39,16 +39,31 @@ impl TopicHandle {
 #[derive(Debug)]
 pub(super) struct TopicState {
     pub(super) name: Arc<str>,
-    /// The id of the topic that `partitions` belong to.
+    /// The id of the topic that `layout` belongs to.
     pub(super) id: AtomicU64,
     /// Whether `id` has ever changed.
     pub(super) recreated: AtomicBool,
     /// Identity of the producer that made it.
     pub(super) producer: usize,
-    pub(super) partitions: ArcSwap<Vec<Arc<Partition>>>,
+    /// Replaced only under the lock of the producer's topics.
+    pub(super) layout: ArcSwap<Layout>,
     pub(super) sticky: Arc<Sticky>,
     pub(super) share: Arc<Share>,
     pub(super) max_message_bytes: AtomicUsize,
+}
+
+/// The partitions of a topic.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    pub(super) partitions: Vec<Arc<Partition>>,
+    /// Keys are routed over this many of them. After a growth, it is lower than their count until the older writes are resolved.
+    pub(super) key_count: u32,
+}
+
+impl Layout {
+    pub(super) fn count(&self) -> u32 {
+        u32::try_from(self.partitions.len()).unwrap_or(u32::MAX)
+    }
 }
 
 /// The partition of records without key: one until its batch is closed, so that batches fill.

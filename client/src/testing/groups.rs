@@ -40,6 +40,8 @@ pub(crate) struct Group {
     pub(crate) beats: Vec<v1::HeartbeatRequest>,
     pub(crate) left: Vec<v1::LeaveGroupRequest>,
     pub(crate) committed: std::collections::BTreeMap<u32, i64>,
+    /// The last report of `CheckMarks`, by partition.
+    pub(crate) reached: std::collections::BTreeMap<u32, i64>,
     /// Commits that are refused as fenced.
     pub(crate) fenced: bool,
     /// The highest number of a commit, by partition.
@@ -255,6 +257,18 @@ impl v1::groups_server::Groups for Broker {
             ..Default::default()
         });
         Ok(Response::new(v1::FetchOffsetsResponse { offsets: offsets.collect() }))
+    }
+
+    async fn check_marks(&self, r: Request<v1::CheckMarksRequest>) -> Answer<v1::CheckMarksResponse> {
+        let growths = crate::topology::growths_of(&self.world.lock().growths);
+        let mut g = self.groups.group.lock();
+        g.reached = r.into_inner().reached.iter().map(|r| (r.partition, r.offset)).collect();
+        let committed = |index: u32| g.committed.get(&index).copied().unwrap_or(0);
+        let reached = |index: u32| g.reached.get(&index).copied().unwrap_or_else(|| committed(index));
+        Ok(Response::new(v1::CheckMarksResponse {
+            passed: growths.passed(None, |index, mark| reached(index) >= mark.0),
+            committed: growths.passed(None, |index, mark| committed(index) >= mark.0),
+        }))
     }
 
     async fn join_group(&self, _: Request<v1::JoinGroupRequest>) -> Answer<v1::GroupAssignment> {

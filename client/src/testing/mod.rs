@@ -6,6 +6,7 @@ mod consumer_tests;
 mod follow_tests;
 mod group_tests;
 pub(crate) mod groups;
+mod growth_tests;
 mod lifecycle_tests;
 mod limit_tests;
 mod producer_tests;
@@ -97,6 +98,7 @@ impl Cluster {
             addresses: addresses.iter().map(ToString::to_string).collect(),
             topics: [("t".to_owned(), logs.collect())].into(),
             topic_id: 0,
+            growths: Vec::new(),
             max_message_bytes: 1 << 20,
             dice: Dice(seed | 1),
             fault_every: 0,

@@ -7,7 +7,7 @@ use tidemill_proto::{
     convert::{Details, status},
     v1,
 };
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 use tokio::{
     sync::mpsc,
     time::{Duration, Instant, timeout_at},
@@ -45,6 +45,7 @@ fn describe(world: &World, name: &str) -> Option<v1::Topic> {
         id: world.topic_id,
         config,
         partitions: partitions.collect(),
+        growths: world.growths.clone(),
         ..v1::Topic::default()
     })
 }
@@ -108,12 +109,19 @@ impl Broker {
         if f.batches.len() > world.max_message_bytes {
             return refuse(error(ErrorCode::MessageTooLarge));
         }
+        let is_outdated = (1..world.grown_to()).contains(&f.routed_over);
         let Some(p) = world.partition(&f.topic, f.partition) else {
             return refuse(error(ErrorCode::UnknownPartition));
         };
         if p.owner != Some(me) {
             let owner = p.owner.map_or_else(String::new, |o| addresses[o].clone());
             return refuse(v1::Error { owner, epoch: p.epoch, ..error(ErrorCode::NotOwner) });
+        }
+        if is_outdated && !p.is_duplicate(&f.batches) {
+            return refuse(v1::Error {
+                subcode: Subcode::TOPIC_GROWN.to_string(),
+                ..error(ErrorCode::WrongState)
+            });
         }
         let done = p.append(&f.batches);
         self.grown.notify_waiters();
@@ -216,6 +224,7 @@ impl Broker {
             topic: a.topic.clone(),
             partition: a.partition,
             next_offset: a.offset,
+            grown_to: world.grown_to(),
             ..v1::FetchedPartition::default()
         };
         let Some(p) = world.partition(&a.topic, a.partition) else {

@@ -72,6 +72,8 @@ pub(crate) struct World {
     pub(crate) topics: BTreeMap<String, Vec<PartitionLog>>,
     /// The id of every topic; 0 = not told.
     pub(crate) topic_id: u64,
+    /// The growths of topic "t".
+    pub(crate) growths: Vec<v1::Growth>,
     /// `max.message.bytes` of every topic.
     pub(crate) max_message_bytes: usize,
     pub(crate) dice: Dice,
@@ -123,6 +125,22 @@ impl World {
         self.topics.get_mut(topic)?.get_mut(index as usize)
     }
 
+    /// Grows topic "t" to `to` partitions, and stores all marks at once.
+    pub(crate) fn grow(&mut self, to: u32) {
+        let logs = self.topics.get_mut("t").unwrap();
+        let marks = logs.iter().map(|log| log.end).collect();
+        self.growths.push(v1::Growth { from: u32::try_from(logs.len()).unwrap(), to, marks });
+        logs.resize_with(to as usize, || PartitionLog {
+            owner: Some(0),
+            epoch: 1,
+            ..PartitionLog::default()
+        });
+    }
+
+    pub(crate) fn grown_to(&self) -> u32 {
+        self.growths.last().map_or(0, |growth| growth.to)
+    }
+
     pub(crate) fn move_away(&mut self, topic: &str, index: u32) -> (String, u64) {
         let brokers = self.addresses.len();
         let p = self.partition(topic, index).unwrap();
@@ -145,6 +163,14 @@ impl World {
 }
 
 impl PartitionLog {
+    pub(crate) fn is_duplicate(&self, payload: &Bytes) -> bool {
+        let header = BatchHeader::parse(payload).unwrap();
+        header.producer().is_some_and(|p| {
+            let sequences = (p.base_sequence, p.last_sequence(header.last_offset_delta));
+            self.producers.get(&p.id).is_some_and(|known| known.iter().any(|k| (k.0, k.1) == sequences))
+        })
+    }
+
     /// Appends or recognises; the base offset and whether it was there.
     pub(crate) fn append(&mut self, payload: &Bytes) -> Result<(i64, bool), (ErrorCode, i32)> {
         let batch = batches(payload.clone()).next().unwrap().unwrap();

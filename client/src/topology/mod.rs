@@ -7,6 +7,10 @@ use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_proto::v1;
+use tidemill_types::{
+    Offset,
+    growth::{Growth, Growths},
+};
 use tokio::time::Instant;
 
 pub(crate) use self::refresh::REFRESH_EVERY;
@@ -49,6 +53,19 @@ struct Entry {
     /// It has `keyless.routing=zone`.
     routes_by_zone: bool,
     partitions: Vec<Route>,
+    growths: Arc<Growths>,
+}
+
+impl Entry {
+    fn facts(&self) -> TopicFacts {
+        TopicFacts {
+            id: self.id,
+            learned: self.learned,
+            partitions: u32::try_from(self.partitions.len()).unwrap_or(u32::MAX),
+            max_message_bytes: self.max_message_bytes,
+            generation: self.generation,
+        }
+    }
 }
 
 /// Who serves a partition.
@@ -174,16 +191,13 @@ impl Topology {
             .collect()
     }
 
-    fn facts(&self, topic: &str) -> Option<TopicFacts> {
-        let state = self.state.lock();
-        let entry = state.topics.get(topic)?;
-        Some(TopicFacts {
-            id: entry.id,
-            learned: entry.learned,
-            partitions: u32::try_from(entry.partitions.len()).unwrap_or(u32::MAX),
-            max_message_bytes: entry.max_message_bytes,
-            generation: entry.generation,
-        })
+    pub(crate) fn facts(&self, topic: &str) -> Option<TopicFacts> {
+        self.state.lock().topics.get(topic).map(Entry::facts)
+    }
+
+    /// A topic's facts and growths, both from the same description.
+    pub(crate) fn growths(&self, topic: &str) -> Option<(TopicFacts, Arc<Growths>)> {
+        self.state.lock().topics.get(topic).map(|entry| (entry.facts(), entry.growths.clone()))
     }
 }
 
@@ -227,9 +241,21 @@ impl State {
             max_message_bytes,
             routes_by_zone: topic.config.get("keyless.routing").is_some_and(|value| value == "zone"),
             partitions,
+            growths: Arc::new(growths_of(&topic.growths)),
         };
         self.topics.insert(Arc::from(topic.name.as_str()), entry);
     }
+}
+
+pub(crate) fn growths_of(described: &[v1::Growth]) -> Growths {
+    let growth = |growth: &v1::Growth| Growth {
+        from: growth.from,
+        to: growth.to,
+        marks: growth.marks.iter().map(|mark| (*mark >= 0).then_some(Offset(*mark))).collect(),
+        missing: growth.marks.iter().map(|mark| u32::from(*mark < 0)).sum(),
+        lifted: Vec::new(),
+    };
+    Growths(described.iter().map(growth).collect())
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ fn idle_partitions_cost_a_fetch_no_allocations() {
             epoch: Epoch(0),
             payload: Payload::Batches(batch(&values("v", 1), None)),
             expired_producer: ExpiredProducer::Refuse,
+            routed_over: 0,
         };
         let allocations = (0..20).map(|offset| {
             seek(&mut session, topic, 0, offset);

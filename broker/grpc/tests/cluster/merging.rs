@@ -26,6 +26,7 @@ pub(crate) fn single(topic: &str, partition: u32, value: String) -> ProduceReque
         epoch: Epoch(0),
         payload: Payload::Batches(batch(&[value], None)),
         expired_producer: ExpiredProducer::Refuse,
+        routed_over: 0,
     }
 }
 

@@ -128,6 +128,7 @@ impl Cluster {
             epoch: Epoch(0),
             payload: Payload::Batches(redriven_batch()),
             expired_producer: ExpiredProducer::Refuse,
+            routed_over: 0,
         };
         self.run(self.core.writes().produce(&self.broker_ctx, request)).unwrap().outcome.base_offset.0
     }

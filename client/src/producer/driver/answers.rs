@@ -1,7 +1,7 @@
 //! Answers of a broker.
 
 use tidemill_proto::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 
 use super::Driver;
 use crate::ClientError;
@@ -50,6 +50,14 @@ impl Driver {
                     }
                     None => seat.stale = stale,
                 }
+            }
+            _ if error.subcode() == Some(Subcode::TOPIC_GROWN) => {
+                if let Some(facts) = self.client.inner.topology.facts(&p.topic) {
+                    self.follow_topic(&p.topic, facts);
+                }
+                // The next attempt describes the topic first.
+                self.seats[lane].stale = self.generation_of(lane);
+                self.seats[lane].route = None;
             }
             _ => {}
         }

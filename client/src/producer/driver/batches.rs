@@ -11,9 +11,10 @@ use crate::{
     ClientError,
     call::rpc,
     producer::{
-        Delivery, NotDelivered,
+        NotDelivered,
         accumulator::{Body, Identity},
         counters::Counting,
+        delivery::BatchState,
         outcome::{self, Fate},
     },
 };
@@ -35,7 +36,7 @@ impl Driver {
     }
 
     /// Makes seats up to this lane.
-    fn seat(&mut self, lane: usize) {
+    pub(super) fn seat(&mut self, lane: usize) {
         if lane < self.seats.len() {
             return;
         }
@@ -127,17 +128,10 @@ impl Driver {
 
     /// Answers when what is undecided now is decided.
     pub(super) fn when_decided(&self, done: oneshot::Sender<()>) {
-        let waiting: Vec<_> = self
-            .seats
-            .iter()
-            .flat_map(|s| s.lane.undecided())
-            .map(|b| Delivery::new(b.state.clone(), 0))
-            .collect();
+        let waiting: Vec<_> =
+            self.seats.iter().flat_map(|s| s.lane.undecided()).map(|b| b.state.clone()).collect();
         tokio::spawn(async move {
-            for delivery in waiting {
-                // Decided is all that counts here.
-                let _ = delivery.await;
-            }
+            BatchState::all_decided(waiting).await;
             let _ = done.send(());
         });
     }
@@ -234,7 +228,12 @@ impl Driver {
         self.inquire(lane);
         let counting = &self.shared.counting;
         let seat = &mut self.seats[lane];
-        for d in seat.lane.decided.drain(..) {
+        for mut d in seat.lane.decided.drain(..) {
+            if let Err(error) = &mut d.outcome
+                && d.batch.routing.in_doubt
+            {
+                error.kind = NotDelivered::Unknown;
+            }
             seat.has_unknown |= d.outcome.as_ref().is_err_and(|e| e.kind == NotDelivered::Unknown);
             let counter = match &d.outcome {
                 Ok(_) => &counting.acked,

@@ -2,11 +2,12 @@
 //! No I/O and no clock in here.
 
 mod give_up;
+mod growth;
 
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 use tokio::time::Instant;
 
 use super::verdict::failure;
@@ -14,7 +15,7 @@ use crate::{
     ClientError,
     producer::{
         DeliveryError, NotDelivered,
-        accumulator::{Body, Closed},
+        accumulator::{Body, Closed, Routing},
         delivery::Outcome,
         outcome::{Doubt, Fate},
     },
@@ -70,6 +71,8 @@ pub(super) struct Lane {
     broken: bool,
     /// As `broken`, and what is left has to fail.
     spent: Option<DeliveryError>,
+    /// The topic has grown, and its keys are about to be routed again.
+    pub(super) is_growing: bool,
     pub(super) attempt: u32,
     last: Option<ClientError>,
     pub(super) decided: Vec<Decided>,
@@ -86,6 +89,7 @@ pub(super) struct Lane {
 pub(super) struct Sending {
     pub(super) number: u64,
     pub(super) bytes: Bytes,
+    pub(super) routed_over: u32,
     pub(super) again: bool,
 }
 
@@ -169,7 +173,11 @@ impl Lane {
 
     /// The batch that may go next, with its length. It stays until [`Self::sent`].
     pub(super) fn peek(&self) -> Option<usize> {
-        if self.broken || self.spent.is_some() || self.unanswered >= self.max_in_flight {
+        if self.broken
+            || self.spent.is_some()
+            || self.unanswered >= self.max_in_flight
+            || self.waits_for_growth()
+        {
             return None;
         }
         let (head, item) = (self.items.front()?, self.items.get(self.next)?);
@@ -192,14 +200,16 @@ impl Lane {
     /// The batch of [`Self::peek`] goes.
     pub(super) fn send(&mut self) -> Option<Sending> {
         let number = self.first + self.next as u64;
+        let routed_over = self.next_routed_over();
         let item = self.items.get_mut(self.next)?;
         let Body::Sealed(bytes) = &item.batch.body else { return None };
+        item.batch.routing.over = routed_over;
         item.asked = true;
         item.tries += 1;
         self.next += 1;
         self.unanswered += 1;
         self.unanswered_bytes += bytes.len() as u64;
-        Some(Sending { number, bytes: bytes.clone(), again: item.tries > 1 })
+        Some(Sending { number, bytes: bytes.clone(), routed_over, again: item.tries > 1 })
     }
 
     /// The answer for a batch that was sent.
@@ -234,8 +244,13 @@ impl Lane {
         item.doubt |= e.outcome_unknown();
         // Behind a batch that failed, a gap in the sequence is what has to come: it says nothing of this batch.
         let is_gap = matches!(e.code, Some(ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducer));
-        if is_gap && self.spent.is_some() {
+        let is_outdated = e.subcode() == Some(Subcode::TOPIC_GROWN);
+        if (is_gap || is_outdated) && self.spent.is_some() {
             // `settle` fails it with the error of the batch that left the gap.
+            return;
+        }
+        if is_outdated {
+            self.outdated(at, e);
             return;
         }
         let follows = self.broken && is_gap;
@@ -288,6 +303,7 @@ impl Lane {
             born: item.batch.born,
             count: item.batch.count,
             body: Body::Sealed(Bytes::new()),
+            routing: Routing::default(),
         };
         self.decided.push(Decided { batch: std::mem::replace(&mut item.batch, hollow), outcome });
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 use tokio::time::Instant;
 
 use super::lane::Lane;
 use crate::{
     ClientError, NotDelivered,
     producer::{
-        accumulator::{Body, Closed},
+        accumulator::{Body, Closed, Routing},
         delivery::BatchState,
     },
 };
@@ -22,7 +22,10 @@ fn lane(start: Instant, batches: u8) -> Lane {
     for n in 0..batches {
         let body = Body::Sealed(Bytes::from(vec![n]));
         let state = BatchState::new(0);
-        lane.push(Closed { state, reserved: 1, born: start, count: 1, body }, start + LIFE);
+        lane.push(
+            Closed { state, reserved: 1, born: start, count: 1, body, routing: Routing::default() },
+            start + LIFE,
+        );
     }
     lane
 }
@@ -153,6 +156,32 @@ fn batches_after_a_refusal_at_a_limit_fail_with_its_code_and_later_ones_are_sent
     assert!(!lane.is_spent() && lane.is_empty());
 
     let (body, state) = (Body::Sealed(Bytes::from(vec![9])), BatchState::new(0));
-    lane.push(Closed { state, reserved: 1, born: start, count: 1, body }, start + LIFE);
+    lane.push(
+        Closed { state, reserved: 1, born: start, count: 1, body, routing: Routing::default() },
+        start + LIFE,
+    );
     assert_eq!(send(&mut lane), [(4, 9)]);
+}
+
+#[test]
+fn p4_a_batch_in_doubt_is_taken_back_only_after_its_refusal() {
+    let mut lane = lane(Instant::now(), 4);
+    lane.batches_mut().nth(1).unwrap().routing.over = 2;
+    let counts: Vec<_> = (0..3).map(|_| lane.send().unwrap().routed_over).collect();
+    assert_eq!(counts, [0, 2, 2]);
+    lane.cut(&ClientError::new(ErrorCode::NotReady, "test"));
+    lane.is_growing = true;
+    assert!(!lane.can_take_back());
+
+    let sent = send(&mut lane);
+    assert_eq!(sent.iter().map(|frame| frame.1).collect::<Vec<_>>(), [0, 1, 2]);
+    lane.answer(sent[0].0, 1, Ok((Some(0), 1)));
+    for (number, _) in &sent[1..] {
+        assert!(!lane.can_take_back());
+        let message = crate::subcode::attach("test".to_owned(), Some(Subcode::TOPIC_GROWN));
+        lane.answer(*number, 1, Err(ClientError { message, ..ClientError::new(ErrorCode::WrongState, "") }));
+    }
+    assert!(lane.can_take_back());
+    assert_eq!(lane.take_back().len(), 3);
+    assert_eq!(fates(&mut lane), [Ok(())]);
 }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod batches;
+mod growth;
 mod lane;
 #[cfg(test)]
 mod lane_tests;
@@ -36,6 +37,7 @@ use super::{
     accumulator::Partition,
     outcome::Fate,
     shared::{CLOSED, FENCED, OPEN, Shared},
+    topic::{Layout, TopicState},
 };
 use crate::{
     Client, ClientError,
@@ -109,6 +111,8 @@ pub(super) struct Driver {
     seats: Vec<Seat>,
     /// Lanes that may have an open batch which is not due yet.
     lingering: BTreeSet<usize>,
+    /// Topics whose keys wait to be routed over all partitions of this layout.
+    growing: Vec<(Arc<TopicState>, Arc<Layout>)>,
     links: Vec<Link>,
     by_address: HashMap<Arc<str>, usize>,
     timers: Timers,
@@ -135,6 +139,7 @@ impl Driver {
             shared,
             seats: Vec::new(),
             lingering: BTreeSet::new(),
+            growing: Vec::new(),
             links: Vec::new(),
             by_address: HashMap::new(),
             timers: Timers::default(),
@@ -182,6 +187,7 @@ impl Driver {
             while let Some(timer) = self.timers.due(now) {
                 self.fire(timer, now);
             }
+            self.follow_growths();
             if self.is_done() {
                 break;
             }

@@ -82,7 +82,7 @@ impl Driver {
         }
     }
 
-    /// Checks the topics for added partitions, a new size limit and re-creation, none of which makes a produce request fail in time.
+    /// Checks the topics for a new size limit, re-creation and added partitions. No owner refuses records without keys for those.
     pub(super) fn refresh(&mut self) {
         let (client, topics) = (self.client.clone(), self.shared.topics.lock().keys().cloned().collect());
         self.questions.spawn(async move {
@@ -90,7 +90,7 @@ impl Driver {
         });
     }
 
-    fn follow_topic(&self, topic: &str, facts: TopicFacts) {
+    pub(super) fn follow_topic(&self, topic: &str, facts: TopicFacts) {
         self.shared.topic(topic, facts).sticky.prefer(self.client.inner.topology.keyless_partitions(topic));
     }
 

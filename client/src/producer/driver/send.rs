@@ -109,6 +109,7 @@ impl Driver {
                 partition: seat.partition.index,
                 epoch,
                 batches: sending.bytes,
+                routed_over: sending.routed_over,
             });
         }
         true

@@ -161,6 +161,7 @@ mod tests {
                 epoch: 1 << 40,
                 batches,
                 topic_id: 9,
+                routed_over: 4,
             });
         }
     }

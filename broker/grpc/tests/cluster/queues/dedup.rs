@@ -126,6 +126,7 @@ async fn the_topic_of_a_queue_refuses_a_compressed_batch_that_no_reader_could_op
             epoch: Epoch(0),
             payload: Payload::Batches(bytes.into()),
             expired_producer: ExpiredProducer::Refuse,
+            routed_over: 0,
         };
         let refused = p.a.core.writes().produce(&ctx(), request).await.unwrap_err();
         assert_eq!(refused.violation().map(|(field, _)| field), Some("batches[0]"), "{refused}");

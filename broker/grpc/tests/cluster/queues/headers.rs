@@ -28,6 +28,7 @@ impl Pair {
             epoch: Epoch(0),
             payload,
             expired_producer: ExpiredProducer::Refuse,
+            routed_over: 0,
         };
         let write = async || {
             let on_a = self.a.core.writes().produce(&ctx(), request.clone()).await;

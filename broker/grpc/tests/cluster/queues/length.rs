@@ -25,6 +25,7 @@ pub(super) async fn produce(node: &Node) -> Result<(), RequestError> {
         epoch: Epoch(0),
         payload: Payload::Batches(batch()),
         expired_producer: ExpiredProducer::Refuse,
+        routed_over: 0,
     };
     node.core.writes().produce(&ctx(), request).await.map(drop)
 }
@@ -39,6 +40,7 @@ pub(super) async fn stream(node: &Node, count: u64) -> Vec<bool> {
             partition: 0,
             epoch: Epoch(0),
             batches: batch(),
+            routed_over: 0,
         })
     };
     let frames: Vec<_> = (0..count).map(frame).collect();
