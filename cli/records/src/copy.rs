@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    num::NonZeroU32,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -22,6 +23,7 @@ use tidemill_client::{
     Client, ConsumedBatch, Event, GapKind, GroupConsumerConfig, HeaderRef, Pipeline, PipelineEvent,
     SendRecord, TopicHandle, TopicPartition, TransactionConfig, TransactionError,
 };
+use tidemill_record::partition_for_key;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -40,7 +42,7 @@ pub struct CopyArgs {
     /// Topic to read.
     source: String,
     /// Existing topic to write to. Keys, values, headers and timestamps are kept. Records also keep their partition if both
-    /// topics have the same number of partitions.
+    /// topics have the same number of partitions and the source has not grown.
     target: String,
     /// Consumer group that stores the progress. Processes with the same group share the partitions.
     #[arg(long)]
@@ -109,6 +111,8 @@ struct Copier<'a> {
     what: String,
     pipeline: Pipeline,
     target: TopicHandle,
+    /// The source's number of partitions before its first growth.
+    first_count: usize,
     warned_of_recreation: bool,
     /// With `--until-end`, the end of each source partition that has records.
     ends: Option<BTreeMap<TopicPartition, i64>>,
@@ -123,6 +127,9 @@ impl<'a> Copier<'a> {
         // Before the takeover, so that a mistyped topic does not stop a running copy.
         let sources = partitions(client, &args.source).await?;
         partitions(client, &args.target).await?;
+        let described = client.admin().describe([&args.source]).await?;
+        let first_growth = described.topics.first().and_then(|topic| topic.growths.first());
+        let first_count = first_growth.map_or(sources.len(), |growth| growth.from as usize);
         let ends =
             if args.until_end { Some(current_ends(client, &args.group, sources).await?) } else { None };
         let group = GroupConsumerConfig {
@@ -142,6 +149,7 @@ impl<'a> Copier<'a> {
             what,
             pipeline,
             target,
+            first_count,
             warned_of_recreation: false,
             ends,
             pending: 0,
@@ -182,7 +190,10 @@ impl<'a> Copier<'a> {
             PipelineEvent::Read(Event::Batch(batch)) => {
                 // Either topic may have grown. Both counts are cached.
                 let sources = self.client.partitions(&self.args.source).await?;
-                self.send(&batch, sources == self.target.partitions()).await.map_err(|e| self.failed(&e))?;
+                // In a source that has grown, a key's records are in several partitions.
+                let is_same = sources == self.target.partitions() && sources as usize == self.first_count;
+                let kept_count = if is_same { NonZeroU32::new(sources) } else { None };
+                self.send(&batch, kept_count).await.map_err(|e| self.failed(&e))?;
             }
             PipelineEvent::Read(Event::Gap(gap)) if gap.kind != GapKind::Compacted => {
                 self.missed.add(&gap);
@@ -206,7 +217,12 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    async fn send(&mut self, batch: &ConsumedBatch, same_partitions: bool) -> Result<(), TransactionError> {
+    /// `kept_count` is the partition count of both topics, if records keep their partition.
+    async fn send(
+        &mut self,
+        batch: &ConsumedBatch,
+        kept_count: Option<NonZeroU32>,
+    ) -> Result<(), TransactionError> {
         // Records without a key stay in order by staying together.
         let by_source = batch.source.partition % self.target.partitions().max(1);
         for record in batch.records.iter() {
@@ -216,8 +232,12 @@ impl<'a> Copier<'a> {
                 .zip(record.headers)
                 .map(|(key, h)| HeaderRef { key, value: h.value.as_deref() })
                 .collect();
+            // Wherever the key leads to the same partition, routing by it also keeps its order when the target grows.
+            let is_by_key = record
+                .key
+                .is_some_and(|key| kept_count.is_none_or(|count| partition_for_key(key, count) == by_source));
             let copy = SendRecord {
-                partition: (same_partitions || record.key.is_none()).then_some(by_source),
+                partition: (!is_by_key).then_some(by_source),
                 key: record.key,
                 value: record.value,
                 headers: &headers,

@@ -92,6 +92,13 @@ impl Source {
         Ok(Self { consumer, ends: (!follow).then(|| Ends::new(bounds)) })
     }
 
+    /// Keeps each key's order across the growths of the topics. The source must have been opened with all their partitions.
+    pub(crate) fn in_key_order(mut self) -> Self {
+        let ends = self.left();
+        self.consumer.keep_key_order(ends);
+        self
+    }
+
     /// Goes on at `offset`, after a batch that cannot be read.
     pub fn skip(&mut self, partition: &TopicPartition, offset: i64) -> Result<(), CliError> {
         Ok(self.consumer.seek(&partition.topic, partition.partition, Start::Offset(offset))?)

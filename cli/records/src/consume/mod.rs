@@ -167,10 +167,11 @@ async fn open(args: &ConsumeArgs, client: &Client, filter: &RecordFilter) -> Res
         for topic in &args.topics {
             all.extend(partitions(client, topic).await?);
         }
-        return match args.last {
-            Some(count) => last::open(client, all, count, args.follow, filter).await,
-            None => Source::until_end(client, all, start).await,
+        let source = match args.last {
+            Some(count) => last::open(client, all, count, args.follow, filter).await?,
+            None => Source::until_end(client, all, start).await?,
         };
+        return Ok(source.in_key_order());
     };
     let topic = &args.topics[0];
     let found = partition(topic, &partitions(client, topic).await?, one)?;
