@@ -81,9 +81,12 @@ impl Groups {
             // This broker may not know the newest partitions yet, and they have no marks that it knows.
             let own: BTreeMap<u32, Offset> =
                 request.reached.into_iter().filter(|(index, _)| *index < topic.count.get()).collect();
-            self.reports.lock().insert(group, topic.id, &own, Instant::now());
-
             let growths = self.metadata.with_growths(topic.id, Growths::clone);
+            // A member with all partitions reports records that it has yet to handle, which a new member must not rely on.
+            if !(0..growths.count()).all(|index| own.contains_key(&index)) {
+                self.reports.lock().insert(group, topic.id, &own, Instant::now());
+            }
+
             let id = |index: u32| PartitionId { topic: topic.id, index };
             // The caller's own offset counts even if it is lower, because it has just moved back.
             let passed = growths.passed(Some(group), |index, mark| {

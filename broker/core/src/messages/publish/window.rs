@@ -99,7 +99,8 @@ pub(super) fn is_out_of_sequence(error: &RequestError) -> bool {
 
 /// Fails a batch that was sent after one that has failed with `error`. `result` is that of its own attempt.
 pub(super) fn fail_follower(batch: Batch, result: &Written, error: &RequestError) {
-    if result.as_ref().is_err_and(|own| !leaves_doubt(own)) {
+    // Without the refused batch, the owner cannot have stored those that continue its sequence.
+    if error.is_outdated() || result.as_ref().is_err_and(|own| !leaves_doubt(own)) {
         return batch.fail(&error_after(error));
     }
     let why =
