@@ -112,7 +112,14 @@ fn members_that_are_frozen_killed_and_stopped_write_each_output_once() -> Result
         let copier = Copier::new(session, "orders")?;
         copier.produce(RECORDS)?;
         let describe = format!("group describe {}", copier.from);
-        let start = |name: &str| copier.start(json!({"name": name, "handler_ms": 25, "concurrency": 2}));
+        let start = |name: &str| {
+            let mut arguments = json!({"name": name, "handler_ms": 25, "concurrency": 2});
+            // A frozen process keeps its partitions for minutes, unless its instance is replaced.
+            if name != "killed" {
+                arguments["instance"] = json!("pod-0");
+            }
+            copier.start(arguments)
+        };
         let has_partitions = |group: &Value, name: &str| {
             group["members"].as_array().into_iter().flatten().any(|member| {
                 member["client"].as_str().is_some_and(|client| client.starts_with(name))
@@ -130,7 +137,7 @@ fn members_that_are_frozen_killed_and_stopped_write_each_output_once() -> Result
         members.push(start("last")?);
         session.described(&describe, |group| has_partitions(group, "last"))?;
         members[0].signal(Signal::CONT)?;
-        members[0].terminate()?;
+        members[0].exits_with(1)?;
         copier.wait_for_lag(0)?;
         members[1].terminate()?;
         copier.check(&[])

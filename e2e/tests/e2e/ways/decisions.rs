@@ -1,6 +1,6 @@
 //! What each setting that deletes, drops or deduplicates must do.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tidemill_types::{GroupConfig, setting::Setting};
 
 use super::protocols::Protocol::{
@@ -201,9 +201,13 @@ pub(super) fn check_complete() -> Result<()> {
     for row in tidemill_queue::TABLE {
         check(&row.setting, row.deletes.change().is_some(), QUEUE)?;
     }
-    let group = serde_json::to_value(GroupConfig::default())?;
-    for field in group.as_object().context("a group's configuration has no fields")?.keys() {
-        let is_decided = GROUP.iter().chain(&GROUP_REMOVES_NOTHING).any(|known| known == field);
+    // Its stored form has no names.
+    let group = format!("{:#?}", GroupConfig::default());
+    let names = group.lines().filter_map(|line| Some(line.strip_prefix("    ")?.split_once(": ")?.0));
+    let fields: Vec<&str> = names.filter(|name| !name.starts_with(' ')).collect();
+    ensure!(!fields.is_empty(), "a group's configuration has no fields");
+    for field in fields {
+        let is_decided = GROUP.iter().chain(&GROUP_REMOVES_NOTHING).any(|known| *known == field);
         ensure!(is_decided, "add a decision for a group's {field} to {}", file!());
     }
     Ok(())
