@@ -33,6 +33,8 @@ pub struct Growth {
     pub missing: u32,
     /// The groups that do not wait at the marks.
     pub lifted: Vec<GroupName>,
+    /// The quorum's time when it was requested, in ms since the Unix epoch. It is 0 in a mirror's copy.
+    pub at_ms: i64,
 }
 
 /// The growths of a topic, oldest first. Each stays after its marks are forgotten, because a repeated write follows them in turn.
@@ -109,7 +111,7 @@ impl Growths {
             pending.to = to;
         } else {
             let marks = vec![None; from as usize];
-            self.0.push(Growth { from, to, marks, missing: from, lifted: Vec::new() });
+            self.0.push(Growth { from, to, marks, missing: from, lifted: Vec::new(), at_ms: 0 });
         }
     }
 
@@ -140,7 +142,7 @@ impl Growths {
         }
         // The source has grown in other steps than this topic, so its marks would contradict the known ones.
         let marks = if from < known { Vec::new() } else { marks.iter().copied().map(Some).collect() };
-        self.0.push(Growth { from: from.max(known), to, marks, missing: 0, lifted: Vec::new() });
+        self.0.push(Growth { from: from.max(known), to, marks, missing: 0, lifted: Vec::new(), at_ms: 0 });
         let mut count = self.mark_count();
         for growth in &mut self.0 {
             if count > MAX_MARKS {
@@ -167,6 +169,12 @@ impl Growths {
     #[must_use]
     pub fn next_count(&self, count: u32) -> Option<u32> {
         self.0.iter().map(|growth| growth.to).find(|to| *to > count)
+    }
+
+    /// The count before the first growth since this time. A request that was first sent since then has used no lower one.
+    #[must_use]
+    pub fn count_since(&self, since_ms: i64) -> Option<u32> {
+        self.0.iter().find(|growth| growth.at_ms >= since_ms).map(|growth| growth.from)
     }
 
     /// Whether `count` is the result of a recorded growth, or of a later one.

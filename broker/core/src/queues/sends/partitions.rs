@@ -1,6 +1,6 @@
 //! Sends deduplicated records to the owners of their partitions.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, num::NonZeroU32};
 
 use futures::future::join_all;
 use tidemill_types::{ErrorCode, PartitionId, growth::GROWTH_LEVEL};
@@ -32,13 +32,20 @@ impl Sends {
         records: Vec<Record>,
         LastField(from_client): FromClient,
     ) -> Result<Vec<Placed>, RequestError> {
-        let is_by_key = from_client
-            && scope.partition.is_none()
-            && records.iter().any(|record| record.key.is_some())
+        let is_implicit = scope.window_ms.is_none();
+        let is_by_key = scope.partition.is_none()
+            && (is_implicit || (from_client && records.iter().any(|record| record.key.is_some())))
             && self.metadata.level().is_at_least(GROWTH_LEVEL);
+        let mut topic = scope.topic.clone();
+        // An earlier attempt may precede a growth, so the partitions of that time are asked first.
+        if is_by_key && is_implicit {
+            let since_ms = self.node.now_ms().saturating_sub_unsigned(2 * scope.length_ms());
+            let earlier = self.metadata.with_growths(topic.id, |growths| growths.count_since(since_ms));
+            topic.count =
+                earlier.and_then(NonZeroU32::new).map_or(topic.count, |count| count.min(topic.count));
+        }
         let mut placed: Vec<Option<Placed>> = records.iter().map(|_| None).collect();
-        let (mut topic, mut rest): (_, Vec<_>) =
-            (scope.topic.clone(), records.into_iter().enumerate().collect());
+        let mut rest: Vec<_> = records.into_iter().enumerate().collect();
         loop {
             let (grown, mut parts) = (&topic, BTreeMap::<u32, (Vec<usize>, Vec<Record>)>::new());
             for (i, record) in std::mem::take(&mut rest) {

@@ -90,6 +90,24 @@ async fn requests_with_an_old_count_are_routed_again_and_their_retries_write_not
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_retry_with_an_idempotency_key_writes_nothing_after_a_growth() {
+    let t = start().await;
+    let write = async |range: std::ops::Range<usize>| {
+        let request = v1::PublishRequest { idempotency_key: "k".into(), ..to_topic(TOPIC, numbered(range)) };
+        let response = stub(&t.brokers[0]).publish(request).await.unwrap().into_inner();
+        assert_eq!(response.failed, 0, "{response:?}");
+        response.results
+    };
+    let before = write(0..50).await;
+    grow(&t, TOPIC, 9).await;
+    let after = write(50..100).await;
+    assert_eq!(after.iter().map(|r| r.partition).collect::<Vec<_>>(), places(50..100, 9));
+    assert_eq!((write(0..50).await, write(50..100).await), (before, after));
+    assert_stored(&t.brokers[0], TOPIC, 100).await;
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_owner_refuses_only_writes_that_were_routed_over_fewer_partitions() {
     let t = start().await;
     grow(&t, TOPIC, 9).await;

@@ -23,6 +23,9 @@ impl State {
             growths.0.iter_mut().filter(|g| g.missing > 0).for_each(growth::Growth::forget);
         } else if new.partitions > old.partitions {
             growths.grow(old.partitions, new.partitions);
+            if let Some(latest) = growths.0.last_mut() {
+                latest.at_ms = self.counters.wall_ms;
+            }
             if growths.mark_count() > MAX_MARKS {
                 return Err(conflict(format_args!(
                     "topic {} would have over {MAX_MARKS} marks; wait until retention has passed its earlier growths, or \
