@@ -149,11 +149,11 @@ spec:
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
-                - message: "unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, keyless.routing, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms"
-                  messageExpression: "'%s: unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, keyless.routing, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms'.format([self.filter(k, !(k in ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','keyless.routing','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.')))[0]])"
+                - message: "unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, growth.unordered.partitions, keyless.routing, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms"
+                  messageExpression: "'%s: unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, growth.unordered.partitions, keyless.routing, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms'.format([self.filter(k, !(k in ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','growth.unordered.partitions','keyless.routing','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.')))[0]])"
                   rule: >-
                     self.all(k, k in
-                    ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','keyless.routing','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.'))
+                    ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','growth.unordered.partitions','keyless.routing','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.'))
                 - message: set spec.schema instead
                   messageExpression: "'%s: set spec.schema instead'.format([self.filter(k, !(!k.startsWith('schema.')))[0]])"
                   rule: self.all(k, !k.startsWith('schema.'))
@@ -170,8 +170,8 @@ spec:
                 - message: "max.message.bytes: set spec.maxMessageBytes instead"
                   rule: "!('max.message.bytes' in self)"
                 - message: a key that takes a whole number must have one within its range
-                  messageExpression: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807]}].map(t, self.map(k, k in t && !(self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
-                  rule: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807]}].all(t, self.all(k, !(k in t) || (self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1]))))"
+                  messageExpression: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'growth.unordered.partitions':[1,100000]}].map(t, self.map(k, k in t && !(self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'growth.unordered.partitions':[1,100000]}].all(t, self.all(k, !(k in t) || (self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1]))))"
                 - message: retention.overflow must be drop-oldest or reject
                   rule: "!('retention.overflow' in self) || self['retention.overflow'].matches('^(drop-oldest|reject)?$')"
                 - message: >-
@@ -286,7 +286,9 @@ spec:
                 type: object
               partitions:
                 default: 1
-                description: Number of partitions. It can only be increased.
+                description: >-
+                  Number of partitions. It can only be increased, and not while a compacted topic
+                  has records.
                 format: int32
                 maximum: 100000
                 minimum: 1
@@ -511,6 +513,11 @@ spec:
                   rule: >-
                     self != '.' && self != '..' && (!self.startsWith('__') ||
                     self.startsWith('__debezium'))
+              unorderedGrowth:
+                description: >-
+                  If true, adding partitions does not keep the order of the keys that move, and
+                  no writer or consumer waits for it.
+                type: boolean
             required:
             - clusterRef
             type: object

@@ -444,8 +444,11 @@ type FetchedPartition struct {
 	Gap *Gap `protobuf:"bytes,10,opt,name=gap,proto3" json:"gap,omitempty"`
 	// The first offset of the oldest open transaction, or else the high watermark. Absent from brokers without transactions.
 	LastStableOffset *int64 `protobuf:"varint,11,opt,name=last_stable_offset,json=lastStableOffset,proto3,oneof" json:"last_stable_offset,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If the topic has marks: `to` of its latest growth (Topic.growths). A reader that keeps the order of keys and does not know that
+	// growth discards this result, and describes the topic again.
+	GrownTo       uint32 `protobuf:"varint,12,opt,name=grown_to,json=grownTo,proto3" json:"grown_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchedPartition) Reset() {
@@ -551,6 +554,13 @@ func (x *FetchedPartition) GetGap() *Gap {
 func (x *FetchedPartition) GetLastStableOffset() int64 {
 	if x != nil && x.LastStableOffset != nil {
 		return *x.LastStableOffset
+	}
+	return 0
+}
+
+func (x *FetchedPartition) GetGrownTo() uint32 {
+	if x != nil {
+		return x.GrownTo
 	}
 	return 0
 }
@@ -1042,7 +1052,7 @@ const file_tidemill_v1_consumer_proto_rawDesc = "" +
 	"\x05fetch\x18\x01 \x01(\x04R\x05fetch\x12=\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1d.tidemill.v1.FetchedPartitionR\n" +
-	"partitions\"\xbd\x03\n" +
+	"partitions\"\xd8\x03\n" +
 	"\x10FetchedPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12(\n" +
@@ -1056,7 +1066,8 @@ const file_tidemill_v1_consumer_proto_rawDesc = "" +
 	"nextOffset\x12\"\n" +
 	"\x03gap\x18\n" +
 	" \x01(\v2\x10.tidemill.v1.GapR\x03gap\x121\n" +
-	"\x12last_stable_offset\x18\v \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01B\x15\n" +
+	"\x12last_stable_offset\x18\v \x01(\x03H\x00R\x10lastStableOffset\x88\x01\x01\x12\x19\n" +
+	"\bgrown_to\x18\f \x01(\rR\agrownToB\x15\n" +
 	"\x13_last_stable_offset\"k\n" +
 	"\fFetchedBatch\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x03R\n" +

@@ -889,6 +889,276 @@ func (*SetGroupPausedResponse) Descriptor() ([]byte, []int) {
 	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
+type CheckMarksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Name of the topic.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The topic's id. If it was re-created since, the result is UNKNOWN_TOPIC.
+	TopicId uint64 `protobuf:"varint,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// The caller's partitions, at most 10 000. For three seconds, these offsets also count for the other members.
+	Reached       []*ReachedOffset `protobuf:"bytes,4,rep,name=reached,proto3" json:"reached,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckMarksRequest) Reset() {
+	*x = CheckMarksRequest{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckMarksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckMarksRequest) ProtoMessage() {}
+
+func (x *CheckMarksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckMarksRequest.ProtoReflect.Descriptor instead.
+func (*CheckMarksRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckMarksRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *CheckMarksRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *CheckMarksRequest) GetTopicId() uint64 {
+	if x != nil {
+		return x.TopicId
+	}
+	return 0
+}
+
+func (x *CheckMarksRequest) GetReached() []*ReachedOffset {
+	if x != nil {
+		return x.Reached
+	}
+	return nil
+}
+
+type ReachedOffset struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Index of the partition, from 0.
+	Partition uint32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The member has finished all records before this offset. It can be after the committed offset, such as past a transaction's marker.
+	Offset        int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReachedOffset) Reset() {
+	*x = ReachedOffset{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReachedOffset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReachedOffset) ProtoMessage() {}
+
+func (x *ReachedOffset) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReachedOffset.ProtoReflect.Descriptor instead.
+func (*ReachedOffset) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReachedOffset) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ReachedOffset) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+type CheckMarksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group has passed every growth whose `to` is at most this.
+	Passed uint32 `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
+	// The same by its committed offsets alone.
+	Committed     uint32 `protobuf:"varint,2,opt,name=committed,proto3" json:"committed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckMarksResponse) Reset() {
+	*x = CheckMarksResponse{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckMarksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckMarksResponse) ProtoMessage() {}
+
+func (x *CheckMarksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckMarksResponse.ProtoReflect.Descriptor instead.
+func (*CheckMarksResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *CheckMarksResponse) GetPassed() uint32 {
+	if x != nil {
+		return x.Passed
+	}
+	return 0
+}
+
+func (x *CheckMarksResponse) GetCommitted() uint32 {
+	if x != nil {
+		return x.Committed
+	}
+	return 0
+}
+
+type LiftMarksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group.
+	Group         string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiftMarksRequest) Reset() {
+	*x = LiftMarksRequest{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiftMarksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiftMarksRequest) ProtoMessage() {}
+
+func (x *LiftMarksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiftMarksRequest.ProtoReflect.Descriptor instead.
+func (*LiftMarksRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *LiftMarksRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type LiftMarksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the group's topics that had marks which it had not passed. With 0, nothing has changed.
+	Topics        uint32 `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiftMarksResponse) Reset() {
+	*x = LiftMarksResponse{}
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiftMarksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiftMarksResponse) ProtoMessage() {}
+
+func (x *LiftMarksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiftMarksResponse.ProtoReflect.Descriptor instead.
+func (*LiftMarksResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *LiftMarksResponse) GetTopics() uint32 {
+	if x != nil {
+		return x.Topics
+	}
+	return 0
+}
+
 type DeadLetterRecordRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -907,7 +1177,7 @@ type DeadLetterRecordRequest struct {
 
 func (x *DeadLetterRecordRequest) Reset() {
 	*x = DeadLetterRecordRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1189,7 @@ func (x *DeadLetterRecordRequest) String() string {
 func (*DeadLetterRecordRequest) ProtoMessage() {}
 
 func (x *DeadLetterRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[10]
+	mi := &file_tidemill_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1202,7 @@ func (x *DeadLetterRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRecordRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRecordRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeadLetterRecordRequest) GetGroup() string {
@@ -980,7 +1250,7 @@ type DeadLetterRecordResponse struct {
 
 func (x *DeadLetterRecordResponse) Reset() {
 	*x = DeadLetterRecordResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1262,7 @@ func (x *DeadLetterRecordResponse) String() string {
 func (*DeadLetterRecordResponse) ProtoMessage() {}
 
 func (x *DeadLetterRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[11]
+	mi := &file_tidemill_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1275,7 @@ func (x *DeadLetterRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRecordResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterRecordResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeadLetterRecordResponse) GetGone() bool {
@@ -1034,7 +1304,7 @@ type PartitionCrashes struct {
 
 func (x *PartitionCrashes) Reset() {
 	*x = PartitionCrashes{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1316,7 @@ func (x *PartitionCrashes) String() string {
 func (*PartitionCrashes) ProtoMessage() {}
 
 func (x *PartitionCrashes) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[12]
+	mi := &file_tidemill_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1329,7 @@ func (x *PartitionCrashes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCrashes.ProtoReflect.Descriptor instead.
 func (*PartitionCrashes) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionCrashes) GetTopicId() uint64 {
@@ -1113,7 +1383,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1395,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[13]
+	mi := &file_tidemill_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1408,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -1183,7 +1453,7 @@ type StartAt struct {
 
 func (x *StartAt) Reset() {
 	*x = StartAt{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1465,7 @@ func (x *StartAt) String() string {
 func (*StartAt) ProtoMessage() {}
 
 func (x *StartAt) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[14]
+	mi := &file_tidemill_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1478,7 @@ func (x *StartAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartAt.ProtoReflect.Descriptor instead.
 func (*StartAt) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StartAt) GetAt() isStartAt_At {
@@ -1294,7 +1564,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1576,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[15]
+	mi := &file_tidemill_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1589,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HeartbeatRequest) GetGroup() string {
@@ -1394,7 +1664,7 @@ type HandlerReport struct {
 
 func (x *HandlerReport) Reset() {
 	*x = HandlerReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1676,7 @@ func (x *HandlerReport) String() string {
 func (*HandlerReport) ProtoMessage() {}
 
 func (x *HandlerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[16]
+	mi := &file_tidemill_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1689,7 @@ func (x *HandlerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandlerReport.ProtoReflect.Descriptor instead.
 func (*HandlerReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HandlerReport) GetFailures() *HandlerFailures {
@@ -1462,7 +1732,7 @@ type PartitionReport struct {
 
 func (x *PartitionReport) Reset() {
 	*x = PartitionReport{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1744,7 @@ func (x *PartitionReport) String() string {
 func (*PartitionReport) ProtoMessage() {}
 
 func (x *PartitionReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[17]
+	mi := &file_tidemill_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1757,7 @@ func (x *PartitionReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReport.ProtoReflect.Descriptor instead.
 func (*PartitionReport) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PartitionReport) GetTopicId() uint64 {
@@ -1535,7 +1805,7 @@ type OwnedPartitions struct {
 
 func (x *OwnedPartitions) Reset() {
 	*x = OwnedPartitions{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1817,7 @@ func (x *OwnedPartitions) String() string {
 func (*OwnedPartitions) ProtoMessage() {}
 
 func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[18]
+	mi := &file_tidemill_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1830,7 @@ func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnedPartitions.ProtoReflect.Descriptor instead.
 func (*OwnedPartitions) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OwnedPartitions) GetPartitions() []*GroupPartition {
@@ -1584,7 +1854,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1866,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[19]
+	mi := &file_tidemill_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1879,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1654,7 +1924,7 @@ type LeaveGroupRequest struct {
 
 func (x *LeaveGroupRequest) Reset() {
 	*x = LeaveGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1936,7 @@ func (x *LeaveGroupRequest) String() string {
 func (*LeaveGroupRequest) ProtoMessage() {}
 
 func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[20]
+	mi := &file_tidemill_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1949,7 @@ func (x *LeaveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupRequest.ProtoReflect.Descriptor instead.
 func (*LeaveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LeaveGroupRequest) GetGroup() string {
@@ -1732,7 +2002,7 @@ type LeaveGroupResponse struct {
 
 func (x *LeaveGroupResponse) Reset() {
 	*x = LeaveGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +2014,7 @@ func (x *LeaveGroupResponse) String() string {
 func (*LeaveGroupResponse) ProtoMessage() {}
 
 func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[21]
+	mi := &file_tidemill_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +2027,7 @@ func (x *LeaveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveGroupResponse.ProtoReflect.Descriptor instead.
 func (*LeaveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 type CommitOffsetsRequest struct {
@@ -1779,7 +2049,7 @@ type CommitOffsetsRequest struct {
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +2061,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[22]
+	mi := &file_tidemill_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +2074,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -1862,7 +2132,7 @@ type OffsetToCommit struct {
 
 func (x *OffsetToCommit) Reset() {
 	*x = OffsetToCommit{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +2144,7 @@ func (x *OffsetToCommit) String() string {
 func (*OffsetToCommit) ProtoMessage() {}
 
 func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[23]
+	mi := &file_tidemill_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +2157,7 @@ func (x *OffsetToCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetToCommit.ProtoReflect.Descriptor instead.
 func (*OffsetToCommit) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OffsetToCommit) GetTopic() string {
@@ -1942,7 +2212,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2224,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[24]
+	mi := &file_tidemill_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2237,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CommitOffsetsResponse) GetResults() []*CommittedResult {
@@ -1993,7 +2263,7 @@ type CommittedResult struct {
 
 func (x *CommittedResult) Reset() {
 	*x = CommittedResult{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2275,7 @@ func (x *CommittedResult) String() string {
 func (*CommittedResult) ProtoMessage() {}
 
 func (x *CommittedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[25]
+	mi := &file_tidemill_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2288,7 @@ func (x *CommittedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedResult.ProtoReflect.Descriptor instead.
 func (*CommittedResult) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CommittedResult) GetTopic() string {
@@ -2068,7 +2338,7 @@ type FetchOffsetsRequest struct {
 
 func (x *FetchOffsetsRequest) Reset() {
 	*x = FetchOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2350,7 @@ func (x *FetchOffsetsRequest) String() string {
 func (*FetchOffsetsRequest) ProtoMessage() {}
 
 func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[26]
+	mi := &file_tidemill_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2363,7 @@ func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FetchOffsetsRequest) GetGroup() string {
@@ -2141,7 +2411,7 @@ type FetchOffsetsResponse struct {
 
 func (x *FetchOffsetsResponse) Reset() {
 	*x = FetchOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2153,7 +2423,7 @@ func (x *FetchOffsetsResponse) String() string {
 func (*FetchOffsetsResponse) ProtoMessage() {}
 
 func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[27]
+	mi := &file_tidemill_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2166,7 +2436,7 @@ func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FetchOffsetsResponse) GetOffsets() []*CommittedOffset {
@@ -2200,7 +2470,7 @@ type CommittedOffset struct {
 
 func (x *CommittedOffset) Reset() {
 	*x = CommittedOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2482,7 @@ func (x *CommittedOffset) String() string {
 func (*CommittedOffset) ProtoMessage() {}
 
 func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[28]
+	mi := &file_tidemill_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2495,7 @@ func (x *CommittedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedOffset.ProtoReflect.Descriptor instead.
 func (*CommittedOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CommittedOffset) GetTopic() string {
@@ -2292,7 +2562,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2574,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[29]
+	mi := &file_tidemill_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2587,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 type ListGroupsResponse struct {
@@ -2332,7 +2602,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2614,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[30]
+	mi := &file_tidemill_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2627,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*GroupSummary {
@@ -2400,7 +2670,7 @@ type GroupSummary struct {
 
 func (x *GroupSummary) Reset() {
 	*x = GroupSummary{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2682,7 @@ func (x *GroupSummary) String() string {
 func (*GroupSummary) ProtoMessage() {}
 
 func (x *GroupSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[31]
+	mi := &file_tidemill_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2695,7 @@ func (x *GroupSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSummary.ProtoReflect.Descriptor instead.
 func (*GroupSummary) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GroupSummary) GetName() string {
@@ -2501,7 +2771,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2783,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[32]
+	mi := &file_tidemill_v1_group_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2796,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -2557,7 +2827,7 @@ type DescribeGroupResponse struct {
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2839,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[33]
+	mi := &file_tidemill_v1_group_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2852,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DescribeGroupResponse) GetSummary() *GroupSummary {
@@ -2640,7 +2910,7 @@ type GroupDeadLetters struct {
 
 func (x *GroupDeadLetters) Reset() {
 	*x = GroupDeadLetters{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2922,7 @@ func (x *GroupDeadLetters) String() string {
 func (*GroupDeadLetters) ProtoMessage() {}
 
 func (x *GroupDeadLetters) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[34]
+	mi := &file_tidemill_v1_group_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2935,7 @@ func (x *GroupDeadLetters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeadLetters.ProtoReflect.Descriptor instead.
 func (*GroupDeadLetters) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GroupDeadLetters) GetTopic() string {
@@ -2695,7 +2965,7 @@ type GroupClaim struct {
 
 func (x *GroupClaim) Reset() {
 	*x = GroupClaim{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2977,7 @@ func (x *GroupClaim) String() string {
 func (*GroupClaim) ProtoMessage() {}
 
 func (x *GroupClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[35]
+	mi := &file_tidemill_v1_group_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2990,7 @@ func (x *GroupClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClaim.ProtoReflect.Descriptor instead.
 func (*GroupClaim) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GroupClaim) GetUid() string {
@@ -2751,7 +3021,7 @@ type GroupDeclaration struct {
 
 func (x *GroupDeclaration) Reset() {
 	*x = GroupDeclaration{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +3033,7 @@ func (x *GroupDeclaration) String() string {
 func (*GroupDeclaration) ProtoMessage() {}
 
 func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[36]
+	mi := &file_tidemill_v1_group_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +3046,7 @@ func (x *GroupDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDeclaration.ProtoReflect.Descriptor instead.
 func (*GroupDeclaration) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GroupDeclaration) GetClaim() *GroupClaim {
@@ -2814,7 +3084,7 @@ type GroupReset struct {
 
 func (x *GroupReset) Reset() {
 	*x = GroupReset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3096,7 @@ func (x *GroupReset) String() string {
 func (*GroupReset) ProtoMessage() {}
 
 func (x *GroupReset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[37]
+	mi := &file_tidemill_v1_group_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3109,7 @@ func (x *GroupReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReset.ProtoReflect.Descriptor instead.
 func (*GroupReset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GroupReset) GetId() string {
@@ -2893,7 +3163,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +3175,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[38]
+	mi := &file_tidemill_v1_group_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +3188,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GroupMember) GetId() string {
@@ -3036,14 +3306,17 @@ type GroupOffset struct {
 	ExpiringRecords uint64 `protobuf:"varint,16,opt,name=expiring_records,json=expiringRecords,proto3" json:"expiring_records,omitempty"`
 	// Records that were deleted before the group read them. The count begins again when the coordinator moves or starts, with those
 	// that lie before `log_start`.
-	LostRecords   uint64 `protobuf:"varint,17,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
+	LostRecords uint64 `protobuf:"varint,17,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
+	// Present if the group waits at the marks of a growth (Topic.growths) because of this partition: its mark, which the group has not
+	// reached, or -1 if the owner has not stored it yet.
+	UnpassedMark  *int64 `protobuf:"varint,18,opt,name=unpassed_mark,json=unpassedMark,proto3,oneof" json:"unpassed_mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3328,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[39]
+	mi := &file_tidemill_v1_group_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3341,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GroupOffset) GetTopic() string {
@@ -3190,6 +3463,13 @@ func (x *GroupOffset) GetLostRecords() uint64 {
 	return 0
 }
 
+func (x *GroupOffset) GetUnpassedMark() int64 {
+	if x != nil && x.UnpassedMark != nil {
+		return *x.UnpassedMark
+	}
+	return 0
+}
+
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -3221,7 +3501,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3513,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[40]
+	mi := &file_tidemill_v1_group_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3526,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -3417,7 +3697,7 @@ type ResetOnce struct {
 
 func (x *ResetOnce) Reset() {
 	*x = ResetOnce{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3709,7 @@ func (x *ResetOnce) String() string {
 func (*ResetOnce) ProtoMessage() {}
 
 func (x *ResetOnce) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[41]
+	mi := &file_tidemill_v1_group_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3722,7 @@ func (x *ResetOnce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOnce.ProtoReflect.Descriptor instead.
 func (*ResetOnce) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResetOnce) GetId() string {
@@ -3469,7 +3749,7 @@ type ExactOffsets struct {
 
 func (x *ExactOffsets) Reset() {
 	*x = ExactOffsets{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3761,7 @@ func (x *ExactOffsets) String() string {
 func (*ExactOffsets) ProtoMessage() {}
 
 func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[42]
+	mi := &file_tidemill_v1_group_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3774,7 @@ func (x *ExactOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExactOffsets.ProtoReflect.Descriptor instead.
 func (*ExactOffsets) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExactOffsets) GetOffsets() []*OffsetToCommit {
@@ -3518,7 +3798,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3810,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[43]
+	mi := &file_tidemill_v1_group_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3823,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{43}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ResetOffsetsResponse) GetChanges() []*OffsetChange {
@@ -3585,7 +3865,7 @@ type OffsetChange struct {
 
 func (x *OffsetChange) Reset() {
 	*x = OffsetChange{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3877,7 @@ func (x *OffsetChange) String() string {
 func (*OffsetChange) ProtoMessage() {}
 
 func (x *OffsetChange) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[44]
+	mi := &file_tidemill_v1_group_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3890,7 @@ func (x *OffsetChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetChange.ProtoReflect.Descriptor instead.
 func (*OffsetChange) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{44}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OffsetChange) GetTopic() string {
@@ -3658,7 +3938,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3950,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[45]
+	mi := &file_tidemill_v1_group_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3963,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{45}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -3701,7 +3981,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3993,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[46]
+	mi := &file_tidemill_v1_group_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +4006,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{46}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{51}
 }
 
 type GroupConfig struct {
@@ -3756,7 +4036,7 @@ type GroupConfig struct {
 
 func (x *GroupConfig) Reset() {
 	*x = GroupConfig{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +4048,7 @@ func (x *GroupConfig) String() string {
 func (*GroupConfig) ProtoMessage() {}
 
 func (x *GroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[47]
+	mi := &file_tidemill_v1_group_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +4061,7 @@ func (x *GroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfig.ProtoReflect.Descriptor instead.
 func (*GroupConfig) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{47}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GroupConfig) GetMode() string {
@@ -3861,7 +4141,7 @@ type StaticAssignment struct {
 
 func (x *StaticAssignment) Reset() {
 	*x = StaticAssignment{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +4153,7 @@ func (x *StaticAssignment) String() string {
 func (*StaticAssignment) ProtoMessage() {}
 
 func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[48]
+	mi := &file_tidemill_v1_group_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4166,7 @@ func (x *StaticAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaticAssignment.ProtoReflect.Descriptor instead.
 func (*StaticAssignment) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{48}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StaticAssignment) GetInstance() string {
@@ -3924,7 +4204,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4216,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[49]
+	mi := &file_tidemill_v1_group_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4229,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{49}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfigureGroupRequest) GetGroup() string {
@@ -3983,7 +4263,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3995,7 +4275,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[50]
+	mi := &file_tidemill_v1_group_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4008,7 +4288,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{50}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigureGroupResponse) GetVersion() uint64 {
@@ -4028,7 +4308,7 @@ type GetGroupConfigRequest struct {
 
 func (x *GetGroupConfigRequest) Reset() {
 	*x = GetGroupConfigRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[51]
+	mi := &file_tidemill_v1_group_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4040,7 +4320,7 @@ func (x *GetGroupConfigRequest) String() string {
 func (*GetGroupConfigRequest) ProtoMessage() {}
 
 func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[51]
+	mi := &file_tidemill_v1_group_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4053,7 +4333,7 @@ func (x *GetGroupConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{51}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetGroupConfigRequest) GetGroup() string {
@@ -4075,7 +4355,7 @@ type GetGroupConfigResponse struct {
 
 func (x *GetGroupConfigResponse) Reset() {
 	*x = GetGroupConfigResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[52]
+	mi := &file_tidemill_v1_group_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4367,7 @@ func (x *GetGroupConfigResponse) String() string {
 func (*GetGroupConfigResponse) ProtoMessage() {}
 
 func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[52]
+	mi := &file_tidemill_v1_group_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4380,7 @@ func (x *GetGroupConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupConfigResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{52}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetGroupConfigResponse) GetConfig() *GroupConfig {
@@ -4136,7 +4416,7 @@ type DeclareGroupRequest struct {
 
 func (x *DeclareGroupRequest) Reset() {
 	*x = DeclareGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[53]
+	mi := &file_tidemill_v1_group_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4428,7 @@ func (x *DeclareGroupRequest) String() string {
 func (*DeclareGroupRequest) ProtoMessage() {}
 
 func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[53]
+	mi := &file_tidemill_v1_group_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4441,7 @@ func (x *DeclareGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeclareGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{53}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeclareGroupRequest) GetGroup() string {
@@ -4211,7 +4491,7 @@ type DeclareGroupResponse struct {
 
 func (x *DeclareGroupResponse) Reset() {
 	*x = DeclareGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[54]
+	mi := &file_tidemill_v1_group_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4503,7 @@ func (x *DeclareGroupResponse) String() string {
 func (*DeclareGroupResponse) ProtoMessage() {}
 
 func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[54]
+	mi := &file_tidemill_v1_group_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4516,7 @@ func (x *DeclareGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeclareGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{54}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeclareGroupResponse) GetChanged() bool {
@@ -4267,7 +4547,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[55]
+	mi := &file_tidemill_v1_group_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4559,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[55]
+	mi := &file_tidemill_v1_group_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4572,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{55}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReleaseGroupRequest) GetGroup() string {
@@ -4328,7 +4608,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_tidemill_v1_group_proto_msgTypes[56]
+	mi := &file_tidemill_v1_group_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4620,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_group_proto_msgTypes[56]
+	mi := &file_tidemill_v1_group_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4633,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{56}
+	return file_tidemill_v1_group_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReleaseGroupResponse) GetDone() ReleaseDone {
@@ -4439,7 +4719,22 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x15SetGroupPausedRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x18\n" +
-	"\x16SetGroupPausedResponse\"\xa7\x01\n" +
+	"\x16SetGroupPausedResponse\"\x90\x01\n" +
+	"\x11CheckMarksRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
+	"\btopic_id\x18\x03 \x01(\x04R\atopicId\x124\n" +
+	"\areached\x18\x04 \x03(\v2\x1a.tidemill.v1.ReachedOffsetR\areached\"E\n" +
+	"\rReachedOffset\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\"J\n" +
+	"\x12CheckMarksResponse\x12\x16\n" +
+	"\x06passed\x18\x01 \x01(\rR\x06passed\x12\x1c\n" +
+	"\tcommitted\x18\x02 \x01(\rR\tcommitted\"(\n" +
+	"\x10LiftMarksRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"+\n" +
+	"\x11LiftMarksResponse\x12\x16\n" +
+	"\x06topics\x18\x01 \x01(\rR\x06topics\"\xa7\x01\n" +
 	"\x17DeadLetterRecordRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -4594,7 +4889,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x04away\x18\t \x01(\bR\x04away\x128\n" +
 	"\bfailures\x18\n" +
 	" \x01(\v2\x1c.tidemill.v1.HandlerFailuresR\bfailures\x12\x12\n" +
-	"\x04zone\x18\v \x01(\tR\x04zone\"\xe4\x04\n" +
+	"\x04zone\x18\v \x01(\tR\x04zone\"\xa0\x05\n" +
 	"\vGroupOffset\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\x04R\atopicId\x12\x1c\n" +
@@ -4614,9 +4909,11 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\afailing\x18\x0e \x01(\v2\x1a.tidemill.v1.FailingRecordR\afailing\x12*\n" +
 	"\x0eredriven_until\x18\x0f \x01(\x03H\x01R\rredrivenUntil\x88\x01\x01\x12)\n" +
 	"\x10expiring_records\x18\x10 \x01(\x04R\x0fexpiringRecords\x12!\n" +
-	"\flost_records\x18\x11 \x01(\x04R\vlostRecordsB\r\n" +
+	"\flost_records\x18\x11 \x01(\x04R\vlostRecords\x12(\n" +
+	"\runpassed_mark\x18\x12 \x01(\x03H\x02R\funpassedMark\x88\x01\x01B\r\n" +
 	"\v_stalled_msB\x11\n" +
-	"\x0f_redriven_until\"\xaa\x03\n" +
+	"\x0f_redriven_untilB\x10\n" +
+	"\x0e_unpassed_mark\"\xaa\x03\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1e\n" +
@@ -4709,7 +5006,7 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"\x18RELEASE_DONE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11RELEASE_DONE_DONE\x10\x01\x12\x17\n" +
 	"\x13RELEASE_DONE_ABSENT\x10\x02\x12\x1b\n" +
-	"\x17RELEASE_DONE_NOT_HOLDER\x10\x032\xb0\v\n" +
+	"\x17RELEASE_DONE_NOT_HOLDER\x10\x032\xcb\f\n" +
 	"\x06Groups\x12\\\n" +
 	"\x0fFindCoordinator\x12#.tidemill.v1.FindCoordinatorRequest\x1a$.tidemill.v1.FindCoordinatorResponse\x12N\n" +
 	"\tSubscribe\x12\x1d.tidemill.v1.SubscribeRequest\x1a\x1e.tidemill.v1.SubscribeResponse(\x010\x01\x12H\n" +
@@ -4719,6 +5016,9 @@ const file_tidemill_v1_group_proto_rawDesc = "" +
 	"LeaveGroup\x12\x1e.tidemill.v1.LeaveGroupRequest\x1a\x1f.tidemill.v1.LeaveGroupResponse\x12V\n" +
 	"\rCommitOffsets\x12!.tidemill.v1.CommitOffsetsRequest\x1a\".tidemill.v1.CommitOffsetsResponse\x12S\n" +
 	"\fFetchOffsets\x12 .tidemill.v1.FetchOffsetsRequest\x1a!.tidemill.v1.FetchOffsetsResponse\x12M\n" +
+	"\n" +
+	"CheckMarks\x12\x1e.tidemill.v1.CheckMarksRequest\x1a\x1f.tidemill.v1.CheckMarksResponse\x12J\n" +
+	"\tLiftMarks\x12\x1d.tidemill.v1.LiftMarksRequest\x1a\x1e.tidemill.v1.LiftMarksResponse\x12M\n" +
 	"\n" +
 	"ListGroups\x12\x1e.tidemill.v1.ListGroupsRequest\x1a\x1f.tidemill.v1.ListGroupsResponse\x12V\n" +
 	"\rDescribeGroup\x12!.tidemill.v1.DescribeGroupRequest\x1a\".tidemill.v1.DescribeGroupResponse\x12S\n" +
@@ -4745,7 +5045,7 @@ func file_tidemill_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_tidemill_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_tidemill_v1_group_proto_goTypes = []any{
 	(ReleaseDone)(0),                 // 0: tidemill.v1.ReleaseDone
 	(*FindCoordinatorRequest)(nil),   // 1: tidemill.v1.FindCoordinatorRequest
@@ -4758,151 +5058,161 @@ var file_tidemill_v1_group_proto_goTypes = []any{
 	(*FailingRecord)(nil),            // 8: tidemill.v1.FailingRecord
 	(*SetGroupPausedRequest)(nil),    // 9: tidemill.v1.SetGroupPausedRequest
 	(*SetGroupPausedResponse)(nil),   // 10: tidemill.v1.SetGroupPausedResponse
-	(*DeadLetterRecordRequest)(nil),  // 11: tidemill.v1.DeadLetterRecordRequest
-	(*DeadLetterRecordResponse)(nil), // 12: tidemill.v1.DeadLetterRecordResponse
-	(*PartitionCrashes)(nil),         // 13: tidemill.v1.PartitionCrashes
-	(*AssignedPartition)(nil),        // 14: tidemill.v1.AssignedPartition
-	(*StartAt)(nil),                  // 15: tidemill.v1.StartAt
-	(*HeartbeatRequest)(nil),         // 16: tidemill.v1.HeartbeatRequest
-	(*HandlerReport)(nil),            // 17: tidemill.v1.HandlerReport
-	(*PartitionReport)(nil),          // 18: tidemill.v1.PartitionReport
-	(*OwnedPartitions)(nil),          // 19: tidemill.v1.OwnedPartitions
-	(*GroupPartition)(nil),           // 20: tidemill.v1.GroupPartition
-	(*LeaveGroupRequest)(nil),        // 21: tidemill.v1.LeaveGroupRequest
-	(*LeaveGroupResponse)(nil),       // 22: tidemill.v1.LeaveGroupResponse
-	(*CommitOffsetsRequest)(nil),     // 23: tidemill.v1.CommitOffsetsRequest
-	(*OffsetToCommit)(nil),           // 24: tidemill.v1.OffsetToCommit
-	(*CommitOffsetsResponse)(nil),    // 25: tidemill.v1.CommitOffsetsResponse
-	(*CommittedResult)(nil),          // 26: tidemill.v1.CommittedResult
-	(*FetchOffsetsRequest)(nil),      // 27: tidemill.v1.FetchOffsetsRequest
-	(*FetchOffsetsResponse)(nil),     // 28: tidemill.v1.FetchOffsetsResponse
-	(*CommittedOffset)(nil),          // 29: tidemill.v1.CommittedOffset
-	(*ListGroupsRequest)(nil),        // 30: tidemill.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),       // 31: tidemill.v1.ListGroupsResponse
-	(*GroupSummary)(nil),             // 32: tidemill.v1.GroupSummary
-	(*DescribeGroupRequest)(nil),     // 33: tidemill.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),    // 34: tidemill.v1.DescribeGroupResponse
-	(*GroupDeadLetters)(nil),         // 35: tidemill.v1.GroupDeadLetters
-	(*GroupClaim)(nil),               // 36: tidemill.v1.GroupClaim
-	(*GroupDeclaration)(nil),         // 37: tidemill.v1.GroupDeclaration
-	(*GroupReset)(nil),               // 38: tidemill.v1.GroupReset
-	(*GroupMember)(nil),              // 39: tidemill.v1.GroupMember
-	(*GroupOffset)(nil),              // 40: tidemill.v1.GroupOffset
-	(*ResetOffsetsRequest)(nil),      // 41: tidemill.v1.ResetOffsetsRequest
-	(*ResetOnce)(nil),                // 42: tidemill.v1.ResetOnce
-	(*ExactOffsets)(nil),             // 43: tidemill.v1.ExactOffsets
-	(*ResetOffsetsResponse)(nil),     // 44: tidemill.v1.ResetOffsetsResponse
-	(*OffsetChange)(nil),             // 45: tidemill.v1.OffsetChange
-	(*DeleteGroupRequest)(nil),       // 46: tidemill.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),      // 47: tidemill.v1.DeleteGroupResponse
-	(*GroupConfig)(nil),              // 48: tidemill.v1.GroupConfig
-	(*StaticAssignment)(nil),         // 49: tidemill.v1.StaticAssignment
-	(*ConfigureGroupRequest)(nil),    // 50: tidemill.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),   // 51: tidemill.v1.ConfigureGroupResponse
-	(*GetGroupConfigRequest)(nil),    // 52: tidemill.v1.GetGroupConfigRequest
-	(*GetGroupConfigResponse)(nil),   // 53: tidemill.v1.GetGroupConfigResponse
-	(*DeclareGroupRequest)(nil),      // 54: tidemill.v1.DeclareGroupRequest
-	(*DeclareGroupResponse)(nil),     // 55: tidemill.v1.DeclareGroupResponse
-	(*ReleaseGroupRequest)(nil),      // 56: tidemill.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),     // 57: tidemill.v1.ReleaseGroupResponse
-	nil,                              // 58: tidemill.v1.GroupConfig.SettingsEntry
-	(*HandlerFailures)(nil),          // 59: tidemill.v1.HandlerFailures
-	(*Error)(nil),                    // 60: tidemill.v1.Error
+	(*CheckMarksRequest)(nil),        // 11: tidemill.v1.CheckMarksRequest
+	(*ReachedOffset)(nil),            // 12: tidemill.v1.ReachedOffset
+	(*CheckMarksResponse)(nil),       // 13: tidemill.v1.CheckMarksResponse
+	(*LiftMarksRequest)(nil),         // 14: tidemill.v1.LiftMarksRequest
+	(*LiftMarksResponse)(nil),        // 15: tidemill.v1.LiftMarksResponse
+	(*DeadLetterRecordRequest)(nil),  // 16: tidemill.v1.DeadLetterRecordRequest
+	(*DeadLetterRecordResponse)(nil), // 17: tidemill.v1.DeadLetterRecordResponse
+	(*PartitionCrashes)(nil),         // 18: tidemill.v1.PartitionCrashes
+	(*AssignedPartition)(nil),        // 19: tidemill.v1.AssignedPartition
+	(*StartAt)(nil),                  // 20: tidemill.v1.StartAt
+	(*HeartbeatRequest)(nil),         // 21: tidemill.v1.HeartbeatRequest
+	(*HandlerReport)(nil),            // 22: tidemill.v1.HandlerReport
+	(*PartitionReport)(nil),          // 23: tidemill.v1.PartitionReport
+	(*OwnedPartitions)(nil),          // 24: tidemill.v1.OwnedPartitions
+	(*GroupPartition)(nil),           // 25: tidemill.v1.GroupPartition
+	(*LeaveGroupRequest)(nil),        // 26: tidemill.v1.LeaveGroupRequest
+	(*LeaveGroupResponse)(nil),       // 27: tidemill.v1.LeaveGroupResponse
+	(*CommitOffsetsRequest)(nil),     // 28: tidemill.v1.CommitOffsetsRequest
+	(*OffsetToCommit)(nil),           // 29: tidemill.v1.OffsetToCommit
+	(*CommitOffsetsResponse)(nil),    // 30: tidemill.v1.CommitOffsetsResponse
+	(*CommittedResult)(nil),          // 31: tidemill.v1.CommittedResult
+	(*FetchOffsetsRequest)(nil),      // 32: tidemill.v1.FetchOffsetsRequest
+	(*FetchOffsetsResponse)(nil),     // 33: tidemill.v1.FetchOffsetsResponse
+	(*CommittedOffset)(nil),          // 34: tidemill.v1.CommittedOffset
+	(*ListGroupsRequest)(nil),        // 35: tidemill.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),       // 36: tidemill.v1.ListGroupsResponse
+	(*GroupSummary)(nil),             // 37: tidemill.v1.GroupSummary
+	(*DescribeGroupRequest)(nil),     // 38: tidemill.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),    // 39: tidemill.v1.DescribeGroupResponse
+	(*GroupDeadLetters)(nil),         // 40: tidemill.v1.GroupDeadLetters
+	(*GroupClaim)(nil),               // 41: tidemill.v1.GroupClaim
+	(*GroupDeclaration)(nil),         // 42: tidemill.v1.GroupDeclaration
+	(*GroupReset)(nil),               // 43: tidemill.v1.GroupReset
+	(*GroupMember)(nil),              // 44: tidemill.v1.GroupMember
+	(*GroupOffset)(nil),              // 45: tidemill.v1.GroupOffset
+	(*ResetOffsetsRequest)(nil),      // 46: tidemill.v1.ResetOffsetsRequest
+	(*ResetOnce)(nil),                // 47: tidemill.v1.ResetOnce
+	(*ExactOffsets)(nil),             // 48: tidemill.v1.ExactOffsets
+	(*ResetOffsetsResponse)(nil),     // 49: tidemill.v1.ResetOffsetsResponse
+	(*OffsetChange)(nil),             // 50: tidemill.v1.OffsetChange
+	(*DeleteGroupRequest)(nil),       // 51: tidemill.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),      // 52: tidemill.v1.DeleteGroupResponse
+	(*GroupConfig)(nil),              // 53: tidemill.v1.GroupConfig
+	(*StaticAssignment)(nil),         // 54: tidemill.v1.StaticAssignment
+	(*ConfigureGroupRequest)(nil),    // 55: tidemill.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),   // 56: tidemill.v1.ConfigureGroupResponse
+	(*GetGroupConfigRequest)(nil),    // 57: tidemill.v1.GetGroupConfigRequest
+	(*GetGroupConfigResponse)(nil),   // 58: tidemill.v1.GetGroupConfigResponse
+	(*DeclareGroupRequest)(nil),      // 59: tidemill.v1.DeclareGroupRequest
+	(*DeclareGroupResponse)(nil),     // 60: tidemill.v1.DeclareGroupResponse
+	(*ReleaseGroupRequest)(nil),      // 61: tidemill.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),     // 62: tidemill.v1.ReleaseGroupResponse
+	nil,                              // 63: tidemill.v1.GroupConfig.SettingsEntry
+	(*HandlerFailures)(nil),          // 64: tidemill.v1.HandlerFailures
+	(*Error)(nil),                    // 65: tidemill.v1.Error
 }
 var file_tidemill_v1_group_proto_depIdxs = []int32{
 	6,  // 0: tidemill.v1.SubscribeRequest.join:type_name -> tidemill.v1.JoinGroupRequest
-	16, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
-	21, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
+	21, // 1: tidemill.v1.SubscribeRequest.heartbeat:type_name -> tidemill.v1.HeartbeatRequest
+	26, // 2: tidemill.v1.SubscribeRequest.leave:type_name -> tidemill.v1.LeaveGroupRequest
 	7,  // 3: tidemill.v1.SubscribeResponse.assignment:type_name -> tidemill.v1.GroupAssignment
 	3,  // 4: tidemill.v1.JoinGroupRequest.subscription:type_name -> tidemill.v1.Subscription
-	14, // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
-	14, // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
-	15, // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
-	13, // 8: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
-	18, // 9: tidemill.v1.GroupAssignment.failing:type_name -> tidemill.v1.PartitionReport
-	19, // 10: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
-	3,  // 11: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
-	17, // 12: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
-	59, // 13: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
-	18, // 14: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
-	59, // 15: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
-	8,  // 16: tidemill.v1.PartitionReport.record:type_name -> tidemill.v1.FailingRecord
-	20, // 17: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
-	13, // 18: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
-	24, // 19: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
-	26, // 20: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
-	60, // 21: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
-	20, // 22: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
-	29, // 23: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
-	60, // 24: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
-	32, // 25: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
-	36, // 26: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
-	32, // 27: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
-	39, // 28: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
-	40, // 29: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
-	37, // 30: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
-	35, // 31: tidemill.v1.DescribeGroupResponse.dead_letters:type_name -> tidemill.v1.GroupDeadLetters
-	36, // 32: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
-	38, // 33: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
-	3,  // 34: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
-	14, // 35: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
-	14, // 36: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
-	14, // 37: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
-	59, // 38: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
-	59, // 39: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
-	8,  // 40: tidemill.v1.GroupOffset.failing:type_name -> tidemill.v1.FailingRecord
-	43, // 41: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
-	42, // 42: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
-	24, // 43: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
-	45, // 44: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
-	49, // 45: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
-	15, // 46: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
-	58, // 47: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
-	48, // 48: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	48, // 49: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
-	36, // 50: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
-	48, // 51: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
-	0,  // 52: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
-	36, // 53: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
-	1,  // 54: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
-	4,  // 55: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
-	6,  // 56: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
-	16, // 57: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
-	21, // 58: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
-	23, // 59: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
-	27, // 60: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
-	30, // 61: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
-	33, // 62: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
-	41, // 63: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
-	11, // 64: tidemill.v1.Groups.DeadLetterRecord:input_type -> tidemill.v1.DeadLetterRecordRequest
-	9,  // 65: tidemill.v1.Groups.SetGroupPaused:input_type -> tidemill.v1.SetGroupPausedRequest
-	46, // 66: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
-	50, // 67: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
-	52, // 68: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
-	54, // 69: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
-	56, // 70: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
-	2,  // 71: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
-	5,  // 72: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
-	7,  // 73: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
-	7,  // 74: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
-	22, // 75: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
-	25, // 76: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
-	28, // 77: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
-	31, // 78: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
-	34, // 79: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
-	44, // 80: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
-	12, // 81: tidemill.v1.Groups.DeadLetterRecord:output_type -> tidemill.v1.DeadLetterRecordResponse
-	10, // 82: tidemill.v1.Groups.SetGroupPaused:output_type -> tidemill.v1.SetGroupPausedResponse
-	47, // 83: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
-	51, // 84: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
-	53, // 85: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
-	55, // 86: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
-	57, // 87: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
-	71, // [71:88] is the sub-list for method output_type
-	54, // [54:71] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	19, // 5: tidemill.v1.GroupAssignment.assigned:type_name -> tidemill.v1.AssignedPartition
+	19, // 6: tidemill.v1.GroupAssignment.revoking:type_name -> tidemill.v1.AssignedPartition
+	20, // 7: tidemill.v1.GroupAssignment.start_at:type_name -> tidemill.v1.StartAt
+	18, // 8: tidemill.v1.GroupAssignment.crashes:type_name -> tidemill.v1.PartitionCrashes
+	23, // 9: tidemill.v1.GroupAssignment.failing:type_name -> tidemill.v1.PartitionReport
+	12, // 10: tidemill.v1.CheckMarksRequest.reached:type_name -> tidemill.v1.ReachedOffset
+	24, // 11: tidemill.v1.HeartbeatRequest.owned:type_name -> tidemill.v1.OwnedPartitions
+	3,  // 12: tidemill.v1.HeartbeatRequest.subscription:type_name -> tidemill.v1.Subscription
+	22, // 13: tidemill.v1.HeartbeatRequest.report:type_name -> tidemill.v1.HandlerReport
+	64, // 14: tidemill.v1.HandlerReport.failures:type_name -> tidemill.v1.HandlerFailures
+	23, // 15: tidemill.v1.HandlerReport.partitions:type_name -> tidemill.v1.PartitionReport
+	64, // 16: tidemill.v1.PartitionReport.failures:type_name -> tidemill.v1.HandlerFailures
+	8,  // 17: tidemill.v1.PartitionReport.record:type_name -> tidemill.v1.FailingRecord
+	25, // 18: tidemill.v1.OwnedPartitions.partitions:type_name -> tidemill.v1.GroupPartition
+	18, // 19: tidemill.v1.LeaveGroupRequest.crashes:type_name -> tidemill.v1.PartitionCrashes
+	29, // 20: tidemill.v1.CommitOffsetsRequest.offsets:type_name -> tidemill.v1.OffsetToCommit
+	31, // 21: tidemill.v1.CommitOffsetsResponse.results:type_name -> tidemill.v1.CommittedResult
+	65, // 22: tidemill.v1.CommittedResult.error:type_name -> tidemill.v1.Error
+	25, // 23: tidemill.v1.FetchOffsetsRequest.partitions:type_name -> tidemill.v1.GroupPartition
+	34, // 24: tidemill.v1.FetchOffsetsResponse.offsets:type_name -> tidemill.v1.CommittedOffset
+	65, // 25: tidemill.v1.CommittedOffset.error:type_name -> tidemill.v1.Error
+	37, // 26: tidemill.v1.ListGroupsResponse.groups:type_name -> tidemill.v1.GroupSummary
+	41, // 27: tidemill.v1.GroupSummary.claim:type_name -> tidemill.v1.GroupClaim
+	37, // 28: tidemill.v1.DescribeGroupResponse.summary:type_name -> tidemill.v1.GroupSummary
+	44, // 29: tidemill.v1.DescribeGroupResponse.members:type_name -> tidemill.v1.GroupMember
+	45, // 30: tidemill.v1.DescribeGroupResponse.offsets:type_name -> tidemill.v1.GroupOffset
+	42, // 31: tidemill.v1.DescribeGroupResponse.declaration:type_name -> tidemill.v1.GroupDeclaration
+	40, // 32: tidemill.v1.DescribeGroupResponse.dead_letters:type_name -> tidemill.v1.GroupDeadLetters
+	41, // 33: tidemill.v1.GroupDeclaration.claim:type_name -> tidemill.v1.GroupClaim
+	43, // 34: tidemill.v1.GroupDeclaration.resets:type_name -> tidemill.v1.GroupReset
+	3,  // 35: tidemill.v1.GroupMember.subscription:type_name -> tidemill.v1.Subscription
+	19, // 36: tidemill.v1.GroupMember.assigned:type_name -> tidemill.v1.AssignedPartition
+	19, // 37: tidemill.v1.GroupMember.revoking:type_name -> tidemill.v1.AssignedPartition
+	19, // 38: tidemill.v1.GroupMember.target:type_name -> tidemill.v1.AssignedPartition
+	64, // 39: tidemill.v1.GroupMember.failures:type_name -> tidemill.v1.HandlerFailures
+	64, // 40: tidemill.v1.GroupOffset.failures:type_name -> tidemill.v1.HandlerFailures
+	8,  // 41: tidemill.v1.GroupOffset.failing:type_name -> tidemill.v1.FailingRecord
+	48, // 42: tidemill.v1.ResetOffsetsRequest.exact:type_name -> tidemill.v1.ExactOffsets
+	47, // 43: tidemill.v1.ResetOffsetsRequest.once:type_name -> tidemill.v1.ResetOnce
+	29, // 44: tidemill.v1.ExactOffsets.offsets:type_name -> tidemill.v1.OffsetToCommit
+	50, // 45: tidemill.v1.ResetOffsetsResponse.changes:type_name -> tidemill.v1.OffsetChange
+	54, // 46: tidemill.v1.GroupConfig.static_assignment:type_name -> tidemill.v1.StaticAssignment
+	20, // 47: tidemill.v1.GroupConfig.start_at:type_name -> tidemill.v1.StartAt
+	63, // 48: tidemill.v1.GroupConfig.settings:type_name -> tidemill.v1.GroupConfig.SettingsEntry
+	53, // 49: tidemill.v1.ConfigureGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	53, // 50: tidemill.v1.GetGroupConfigResponse.config:type_name -> tidemill.v1.GroupConfig
+	41, // 51: tidemill.v1.DeclareGroupRequest.claim:type_name -> tidemill.v1.GroupClaim
+	53, // 52: tidemill.v1.DeclareGroupRequest.config:type_name -> tidemill.v1.GroupConfig
+	0,  // 53: tidemill.v1.ReleaseGroupResponse.done:type_name -> tidemill.v1.ReleaseDone
+	41, // 54: tidemill.v1.ReleaseGroupResponse.held_by:type_name -> tidemill.v1.GroupClaim
+	1,  // 55: tidemill.v1.Groups.FindCoordinator:input_type -> tidemill.v1.FindCoordinatorRequest
+	4,  // 56: tidemill.v1.Groups.Subscribe:input_type -> tidemill.v1.SubscribeRequest
+	6,  // 57: tidemill.v1.Groups.JoinGroup:input_type -> tidemill.v1.JoinGroupRequest
+	21, // 58: tidemill.v1.Groups.Heartbeat:input_type -> tidemill.v1.HeartbeatRequest
+	26, // 59: tidemill.v1.Groups.LeaveGroup:input_type -> tidemill.v1.LeaveGroupRequest
+	28, // 60: tidemill.v1.Groups.CommitOffsets:input_type -> tidemill.v1.CommitOffsetsRequest
+	32, // 61: tidemill.v1.Groups.FetchOffsets:input_type -> tidemill.v1.FetchOffsetsRequest
+	11, // 62: tidemill.v1.Groups.CheckMarks:input_type -> tidemill.v1.CheckMarksRequest
+	14, // 63: tidemill.v1.Groups.LiftMarks:input_type -> tidemill.v1.LiftMarksRequest
+	35, // 64: tidemill.v1.Groups.ListGroups:input_type -> tidemill.v1.ListGroupsRequest
+	38, // 65: tidemill.v1.Groups.DescribeGroup:input_type -> tidemill.v1.DescribeGroupRequest
+	46, // 66: tidemill.v1.Groups.ResetOffsets:input_type -> tidemill.v1.ResetOffsetsRequest
+	16, // 67: tidemill.v1.Groups.DeadLetterRecord:input_type -> tidemill.v1.DeadLetterRecordRequest
+	9,  // 68: tidemill.v1.Groups.SetGroupPaused:input_type -> tidemill.v1.SetGroupPausedRequest
+	51, // 69: tidemill.v1.Groups.DeleteGroup:input_type -> tidemill.v1.DeleteGroupRequest
+	55, // 70: tidemill.v1.Groups.ConfigureGroup:input_type -> tidemill.v1.ConfigureGroupRequest
+	57, // 71: tidemill.v1.Groups.GetGroupConfig:input_type -> tidemill.v1.GetGroupConfigRequest
+	59, // 72: tidemill.v1.Groups.DeclareGroup:input_type -> tidemill.v1.DeclareGroupRequest
+	61, // 73: tidemill.v1.Groups.ReleaseGroup:input_type -> tidemill.v1.ReleaseGroupRequest
+	2,  // 74: tidemill.v1.Groups.FindCoordinator:output_type -> tidemill.v1.FindCoordinatorResponse
+	5,  // 75: tidemill.v1.Groups.Subscribe:output_type -> tidemill.v1.SubscribeResponse
+	7,  // 76: tidemill.v1.Groups.JoinGroup:output_type -> tidemill.v1.GroupAssignment
+	7,  // 77: tidemill.v1.Groups.Heartbeat:output_type -> tidemill.v1.GroupAssignment
+	27, // 78: tidemill.v1.Groups.LeaveGroup:output_type -> tidemill.v1.LeaveGroupResponse
+	30, // 79: tidemill.v1.Groups.CommitOffsets:output_type -> tidemill.v1.CommitOffsetsResponse
+	33, // 80: tidemill.v1.Groups.FetchOffsets:output_type -> tidemill.v1.FetchOffsetsResponse
+	13, // 81: tidemill.v1.Groups.CheckMarks:output_type -> tidemill.v1.CheckMarksResponse
+	15, // 82: tidemill.v1.Groups.LiftMarks:output_type -> tidemill.v1.LiftMarksResponse
+	36, // 83: tidemill.v1.Groups.ListGroups:output_type -> tidemill.v1.ListGroupsResponse
+	39, // 84: tidemill.v1.Groups.DescribeGroup:output_type -> tidemill.v1.DescribeGroupResponse
+	49, // 85: tidemill.v1.Groups.ResetOffsets:output_type -> tidemill.v1.ResetOffsetsResponse
+	17, // 86: tidemill.v1.Groups.DeadLetterRecord:output_type -> tidemill.v1.DeadLetterRecordResponse
+	10, // 87: tidemill.v1.Groups.SetGroupPaused:output_type -> tidemill.v1.SetGroupPausedResponse
+	52, // 88: tidemill.v1.Groups.DeleteGroup:output_type -> tidemill.v1.DeleteGroupResponse
+	56, // 89: tidemill.v1.Groups.ConfigureGroup:output_type -> tidemill.v1.ConfigureGroupResponse
+	58, // 90: tidemill.v1.Groups.GetGroupConfig:output_type -> tidemill.v1.GetGroupConfigResponse
+	60, // 91: tidemill.v1.Groups.DeclareGroup:output_type -> tidemill.v1.DeclareGroupResponse
+	62, // 92: tidemill.v1.Groups.ReleaseGroup:output_type -> tidemill.v1.ReleaseGroupResponse
+	74, // [74:93] is the sub-list for method output_type
+	55, // [55:74] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_group_proto_init() }
@@ -4917,13 +5227,13 @@ func file_tidemill_v1_group_proto_init() {
 		(*SubscribeRequest_Leave)(nil),
 	}
 	file_tidemill_v1_group_proto_msgTypes[7].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[14].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[19].OneofWrappers = []any{
 		(*StartAt_Earliest)(nil),
 		(*StartAt_Latest)(nil),
 		(*StartAt_TimestampMs)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[39].OneofWrappers = []any{}
-	file_tidemill_v1_group_proto_msgTypes[40].OneofWrappers = []any{
+	file_tidemill_v1_group_proto_msgTypes[44].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[45].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 		(*ResetOffsetsRequest_Offset)(nil),
@@ -4931,15 +5241,15 @@ func file_tidemill_v1_group_proto_init() {
 		(*ResetOffsetsRequest_Exact)(nil),
 		(*ResetOffsetsRequest_Remove)(nil),
 	}
-	file_tidemill_v1_group_proto_msgTypes[44].OneofWrappers = []any{}
 	file_tidemill_v1_group_proto_msgTypes[49].OneofWrappers = []any{}
+	file_tidemill_v1_group_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_group_proto_rawDesc), len(file_tidemill_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   58,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,8 @@ const (
 	Groups_LeaveGroup_FullMethodName       = "/tidemill.v1.Groups/LeaveGroup"
 	Groups_CommitOffsets_FullMethodName    = "/tidemill.v1.Groups/CommitOffsets"
 	Groups_FetchOffsets_FullMethodName     = "/tidemill.v1.Groups/FetchOffsets"
+	Groups_CheckMarks_FullMethodName       = "/tidemill.v1.Groups/CheckMarks"
+	Groups_LiftMarks_FullMethodName        = "/tidemill.v1.Groups/LiftMarks"
 	Groups_ListGroups_FullMethodName       = "/tidemill.v1.Groups/ListGroups"
 	Groups_DescribeGroup_FullMethodName    = "/tidemill.v1.Groups/DescribeGroup"
 	Groups_ResetOffsets_FullMethodName     = "/tidemill.v1.Groups/ResetOffsets"
@@ -61,6 +63,12 @@ type GroupsClient interface {
 	CommitOffsets(ctx context.Context, in *CommitOffsetsRequest, opts ...grpc.CallOption) (*CommitOffsetsResponse, error)
 	// Returns the latest committed offsets (a linearizable read).
 	FetchOffsets(ctx context.Context, in *FetchOffsetsRequest, opts ...grpc.CallOption) (*FetchOffsetsResponse, error)
+	// Returns which growths of a topic (Topic.growths) a group has passed. Send it to the coordinator. Each member repeats it at
+	// least once a second, until `committed` has reached the latest growth.
+	CheckMarks(ctx context.Context, in *CheckMarksRequest, opts ...grpc.CallOption) (*CheckMarksResponse, error)
+	// Lets a group pass the marks that its topics have now, so it may handle a key's newer records before its older ones. It does not
+	// affect later growths. Repeating the request succeeds.
+	LiftMarks(ctx context.Context, in *LiftMarksRequest, opts ...grpc.CallOption) (*LiftMarksResponse, error)
 	// Lists all groups in the cluster.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
 	// Returns a group's members, assignments, committed offsets and lag.
@@ -159,6 +167,26 @@ func (c *groupsClient) FetchOffsets(ctx context.Context, in *FetchOffsetsRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FetchOffsetsResponse)
 	err := c.cc.Invoke(ctx, Groups_FetchOffsets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) CheckMarks(ctx context.Context, in *CheckMarksRequest, opts ...grpc.CallOption) (*CheckMarksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckMarksResponse)
+	err := c.cc.Invoke(ctx, Groups_CheckMarks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) LiftMarks(ctx context.Context, in *LiftMarksRequest, opts ...grpc.CallOption) (*LiftMarksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LiftMarksResponse)
+	err := c.cc.Invoke(ctx, Groups_LiftMarks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -288,6 +316,12 @@ type GroupsServer interface {
 	CommitOffsets(context.Context, *CommitOffsetsRequest) (*CommitOffsetsResponse, error)
 	// Returns the latest committed offsets (a linearizable read).
 	FetchOffsets(context.Context, *FetchOffsetsRequest) (*FetchOffsetsResponse, error)
+	// Returns which growths of a topic (Topic.growths) a group has passed. Send it to the coordinator. Each member repeats it at
+	// least once a second, until `committed` has reached the latest growth.
+	CheckMarks(context.Context, *CheckMarksRequest) (*CheckMarksResponse, error)
+	// Lets a group pass the marks that its topics have now, so it may handle a key's newer records before its older ones. It does not
+	// affect later growths. Repeating the request succeeds.
+	LiftMarks(context.Context, *LiftMarksRequest) (*LiftMarksResponse, error)
 	// Lists all groups in the cluster.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// Returns a group's members, assignments, committed offsets and lag.
@@ -339,6 +373,12 @@ func (UnimplementedGroupsServer) CommitOffsets(context.Context, *CommitOffsetsRe
 }
 func (UnimplementedGroupsServer) FetchOffsets(context.Context, *FetchOffsetsRequest) (*FetchOffsetsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FetchOffsets not implemented")
+}
+func (UnimplementedGroupsServer) CheckMarks(context.Context, *CheckMarksRequest) (*CheckMarksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckMarks not implemented")
+}
+func (UnimplementedGroupsServer) LiftMarks(context.Context, *LiftMarksRequest) (*LiftMarksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LiftMarks not implemented")
 }
 func (UnimplementedGroupsServer) ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListGroups not implemented")
@@ -502,6 +542,42 @@ func _Groups_FetchOffsets_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(GroupsServer).FetchOffsets(ctx, req.(*FetchOffsetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_CheckMarks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckMarksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).CheckMarks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_CheckMarks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).CheckMarks(ctx, req.(*CheckMarksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_LiftMarks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LiftMarksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).LiftMarks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_LiftMarks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).LiftMarks(ctx, req.(*LiftMarksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -716,6 +792,14 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FetchOffsets",
 			Handler:    _Groups_FetchOffsets_Handler,
+		},
+		{
+			MethodName: "CheckMarks",
+			Handler:    _Groups_CheckMarks_Handler,
+		},
+		{
+			MethodName: "LiftMarks",
+			Handler:    _Groups_LiftMarks_Handler,
 		},
 		{
 			MethodName: "ListGroups",

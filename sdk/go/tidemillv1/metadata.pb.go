@@ -171,7 +171,9 @@ type Topic struct {
 	// Increases with every change to the topic.
 	Version uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	// The topic is a tombstone: deleted, but its data still exists. Tombstones are returned only when requested by name.
-	Deleted       bool `protobuf:"varint,7,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Deleted bool `protobuf:"varint,7,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// The increases of its partition count, oldest first, except those that were declared unordered.
+	Growths       []*Growth `protobuf:"bytes,8,rep,name=growths,proto3" json:"growths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +257,78 @@ func (x *Topic) GetDeleted() bool {
 	return false
 }
 
+func (x *Topic) GetGrowths() []*Growth {
+	if x != nil {
+		return x.Growths
+	}
+	return nil
+}
+
+// One increase of a topic's partition count. To keep the order of each key, read nothing at or after its marks, and nothing from
+// its new partitions, until all records before the marks are handled.
+type Growth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The count before it.
+	From uint32 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The count after it.
+	To uint32 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	// An offset for each earlier partition, or -1 while it is not stored yet. Empty once no record precedes them.
+	Marks         []int64 `protobuf:"varint,3,rep,packed,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Growth) Reset() {
+	*x = Growth{}
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Growth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Growth) ProtoMessage() {}
+
+func (x *Growth) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Growth.ProtoReflect.Descriptor instead.
+func (*Growth) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_metadata_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Growth) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Growth) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *Growth) GetMarks() []int64 {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
 type Partition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Index of the partition, from 0.
@@ -271,7 +345,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_tidemill_v1_metadata_proto_msgTypes[3]
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +357,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_metadata_proto_msgTypes[3]
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +370,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_metadata_proto_rawDescGZIP(), []int{3}
+	return file_tidemill_v1_metadata_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Partition) GetIndex() uint32 {
@@ -345,7 +419,7 @@ type Broker struct {
 
 func (x *Broker) Reset() {
 	*x = Broker{}
-	mi := &file_tidemill_v1_metadata_proto_msgTypes[4]
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +431,7 @@ func (x *Broker) String() string {
 func (*Broker) ProtoMessage() {}
 
 func (x *Broker) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_metadata_proto_msgTypes[4]
+	mi := &file_tidemill_v1_metadata_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +444,7 @@ func (x *Broker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Broker.ProtoReflect.Descriptor instead.
 func (*Broker) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_metadata_proto_rawDescGZIP(), []int{4}
+	return file_tidemill_v1_metadata_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Broker) GetName() string {
@@ -421,7 +495,7 @@ const file_tidemill_v1_metadata_proto_rawDesc = "" +
 	"\abrokers\x18\x03 \x03(\v2\x13.tidemill.v1.BrokerR\abrokers\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x18\n" +
 	"\aunknown\x18\x05 \x03(\tR\aunknown\x12\x12\n" +
-	"\x04zone\x18\x06 \x01(\tR\x04zone\"\xa9\x02\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone\"\xd8\x02\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x126\n" +
@@ -432,10 +506,15 @@ const file_tidemill_v1_metadata_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x18\n" +
-	"\adeleted\x18\a \x01(\bR\adeleted\x1a9\n" +
+	"\adeleted\x18\a \x01(\bR\adeleted\x12-\n" +
+	"\agrowths\x18\b \x03(\v2\x13.tidemill.v1.GrowthR\agrowths\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
+	"\x06Growth\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\rR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\rR\x02to\x12\x14\n" +
+	"\x05marks\x18\x03 \x03(\x03R\x05marks\"l\n" +
 	"\tPartition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -464,27 +543,29 @@ func file_tidemill_v1_metadata_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_metadata_proto_rawDescData
 }
 
-var file_tidemill_v1_metadata_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_tidemill_v1_metadata_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_tidemill_v1_metadata_proto_goTypes = []any{
 	(*DescribeRequest)(nil),  // 0: tidemill.v1.DescribeRequest
 	(*DescribeResponse)(nil), // 1: tidemill.v1.DescribeResponse
 	(*Topic)(nil),            // 2: tidemill.v1.Topic
-	(*Partition)(nil),        // 3: tidemill.v1.Partition
-	(*Broker)(nil),           // 4: tidemill.v1.Broker
-	nil,                      // 5: tidemill.v1.Topic.ConfigEntry
+	(*Growth)(nil),           // 3: tidemill.v1.Growth
+	(*Partition)(nil),        // 4: tidemill.v1.Partition
+	(*Broker)(nil),           // 5: tidemill.v1.Broker
+	nil,                      // 6: tidemill.v1.Topic.ConfigEntry
 }
 var file_tidemill_v1_metadata_proto_depIdxs = []int32{
 	2, // 0: tidemill.v1.DescribeResponse.topics:type_name -> tidemill.v1.Topic
-	4, // 1: tidemill.v1.DescribeResponse.brokers:type_name -> tidemill.v1.Broker
-	3, // 2: tidemill.v1.Topic.partitions:type_name -> tidemill.v1.Partition
-	5, // 3: tidemill.v1.Topic.config:type_name -> tidemill.v1.Topic.ConfigEntry
-	0, // 4: tidemill.v1.Metadata.Describe:input_type -> tidemill.v1.DescribeRequest
-	1, // 5: tidemill.v1.Metadata.Describe:output_type -> tidemill.v1.DescribeResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 1: tidemill.v1.DescribeResponse.brokers:type_name -> tidemill.v1.Broker
+	4, // 2: tidemill.v1.Topic.partitions:type_name -> tidemill.v1.Partition
+	6, // 3: tidemill.v1.Topic.config:type_name -> tidemill.v1.Topic.ConfigEntry
+	3, // 4: tidemill.v1.Topic.growths:type_name -> tidemill.v1.Growth
+	0, // 5: tidemill.v1.Metadata.Describe:input_type -> tidemill.v1.DescribeRequest
+	1, // 6: tidemill.v1.Metadata.Describe:output_type -> tidemill.v1.DescribeResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_metadata_proto_init() }
@@ -498,7 +579,7 @@ func file_tidemill_v1_metadata_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_metadata_proto_rawDesc), len(file_tidemill_v1_metadata_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -96,7 +96,10 @@ type ProduceRequest struct {
 	// One or more concatenated RecordBatches (docs/formats/record-batch.md).
 	Batches []byte `protobuf:"bytes,6,opt,name=batches,proto3" json:"batches,omitempty"`
 	// If not 0, the topic must have this id (Topic.id). If it was re-created since, the result is UNKNOWN_TOPIC.
-	TopicId       uint64 `protobuf:"varint,7,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	TopicId uint64 `protobuf:"varint,7,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// If the records were assigned to this partition by their keys: over how many partitions. Otherwise 0. After the topic has
+	// grown, the owner refuses new records with a lower count (subcode TOPIC_GROWN), which keeps each key's order.
+	RoutedOver    uint32 `protobuf:"varint,8,opt,name=routed_over,json=routedOver,proto3" json:"routed_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +179,13 @@ func (x *ProduceRequest) GetBatches() []byte {
 func (x *ProduceRequest) GetTopicId() uint64 {
 	if x != nil {
 		return x.TopicId
+	}
+	return 0
+}
+
+func (x *ProduceRequest) GetRoutedOver() uint32 {
+	if x != nil {
+		return x.RoutedOver
 	}
 	return 0
 }
@@ -283,7 +293,9 @@ type ProduceFrame struct {
 	// One or more concatenated RecordBatches (docs/formats/record-batch.md).
 	Batches []byte `protobuf:"bytes,5,opt,name=batches,proto3" json:"batches,omitempty"`
 	// If not 0, the topic must have this id (Topic.id). If it was re-created since, the result is UNKNOWN_TOPIC.
-	TopicId       uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	TopicId uint64 `protobuf:"varint,6,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// As in ProduceRequest.
+	RoutedOver    uint32 `protobuf:"varint,7,opt,name=routed_over,json=routedOver,proto3" json:"routed_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +368,13 @@ func (x *ProduceFrame) GetBatches() []byte {
 func (x *ProduceFrame) GetTopicId() uint64 {
 	if x != nil {
 		return x.TopicId
+	}
+	return 0
+}
+
+func (x *ProduceFrame) GetRoutedOver() uint32 {
+	if x != nil {
+		return x.RoutedOver
 	}
 	return 0
 }
@@ -807,7 +826,7 @@ var File_tidemill_v1_producer_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_producer_proto_rawDesc = "" +
 	"\n" +
-	"\x1atidemill/v1/producer.proto\x12\vtidemill.v1\x1a\x18tidemill/v1/common.proto\"\x8d\x02\n" +
+	"\x1atidemill/v1/producer.proto\x12\vtidemill.v1\x1a\x18tidemill/v1/common.proto\"\xae\x02\n" +
 	"\x0eProduceRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -815,7 +834,9 @@ const file_tidemill_v1_producer_proto_rawDesc = "" +
 	"\arecords\x18\x04 \x03(\v2\x13.tidemill.v1.RecordR\arecords\x12:\n" +
 	"\vcompression\x18\x05 \x01(\x0e2\x18.tidemill.v1.CompressionR\vcompression\x12\x18\n" +
 	"\abatches\x18\x06 \x01(\fR\abatches\x12\x19\n" +
-	"\btopic_id\x18\a \x01(\x04R\atopicIdB\f\n" +
+	"\btopic_id\x18\a \x01(\x04R\atopicId\x12\x1f\n" +
+	"\vrouted_over\x18\b \x01(\rR\n" +
+	"routedOverB\f\n" +
 	"\n" +
 	"_partition\"\xc0\x01\n" +
 	"\x0fProduceResponse\x12\x1c\n" +
@@ -825,14 +846,16 @@ const file_tidemill_v1_producer_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12$\n" +
 	"\x0eappend_time_ms\x18\x04 \x01(\x03R\fappendTimeMs\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tduplicate\x18\x06 \x01(\bR\tduplicate\"\xaf\x01\n" +
+	"\tduplicate\x18\x06 \x01(\bR\tduplicate\"\xd0\x01\n" +
 	"\fProduceFrame\x12 \n" +
 	"\vcorrelation\x18\x01 \x01(\x04R\vcorrelation\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\abatches\x18\x05 \x01(\fR\abatches\x12\x19\n" +
-	"\btopic_id\x18\x06 \x01(\x04R\atopicId\"\x92\x01\n" +
+	"\btopic_id\x18\x06 \x01(\x04R\atopicId\x12\x1f\n" +
+	"\vrouted_over\x18\a \x01(\rR\n" +
+	"routedOver\"\x92\x01\n" +
 	"\n" +
 	"ProduceAck\x12#\n" +
 	"\rstream_credit\x18\x01 \x01(\x04R\fstreamCredit\x12)\n" +
