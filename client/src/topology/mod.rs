@@ -254,6 +254,7 @@ pub(crate) fn growths_of(described: &[v1::Growth]) -> Growths {
         marks: growth.marks.iter().map(|mark| (*mark >= 0).then_some(Offset(*mark))).collect(),
         missing: growth.marks.iter().map(|mark| u32::from(*mark < 0)).sum(),
         lifted: Vec::new(),
+        at_ms: 0,
     };
     Growths(described.iter().map(growth).collect())
 }
