@@ -168,7 +168,8 @@ pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterCo
 }
 
 fn replacement(r: ReplacedConfig) -> ConfigChanges {
-    let reset = if r.kind == GROUP { share_config::reset_all() } else { Vec::new() };
+    let named: Vec<&str> = r.configs.iter().map(|c| c.name.as_str()).collect();
+    let reset = if r.kind == GROUP { share_config::reset_all(&named) } else { Vec::new() };
     let changes = reset.into_iter().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
     let change = |(name, value): (String, Option<String>)| ConfigChange {
         name,

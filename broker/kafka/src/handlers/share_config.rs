@@ -136,8 +136,12 @@ fn translate(key: &str, value: Option<&str>) -> Result<Option<Change>, Refusal> 
     Ok(Some(change))
 }
 
-/// Resets every key, for a request that replaces the whole configuration.
-pub(super) fn reset_all() -> Vec<(String, Option<String>)> {
+/// Resets every key, for a request that replaces the whole configuration with the keys in `named`. One that names only the
+/// session timeout is meant for a consumer group, which must keep its start position.
+pub(super) fn reset_all(named: &[&str]) -> Vec<(String, Option<String>)> {
+    if named == [SESSION_TIMEOUT] {
+        return Vec::new();
+    }
     WRITABLE.iter().map(|key| ((*key).to_owned(), None)).collect()
 }
 

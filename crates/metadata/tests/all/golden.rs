@@ -89,7 +89,7 @@ const VARIANTS: [(&str, usize); 11] = [
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 22),
+    ("action", 23),
     ("control-reply", 9),
     ("control-query", 16),
     ("control-answer", 14),
