@@ -36,8 +36,29 @@ pub fn compacted_growth(topic: &str) -> FieldError {
     let why = format!(
         "topic {topic} has records, and with compaction, the keys that move would keep their old values for ever"
     );
-    let allowed = "the current number; for more, create a new topic and fill it with `tidemill copy`";
-    FieldError::rejected(ErrorCode::InvalidArgument, "partitions", &why, allowed)
+    FieldError::rejected(
+        ErrorCode::InvalidArgument,
+        "partitions",
+        &why,
+        &copy_instead("partition count", topic),
+    )
+}
+
+/// The refusal of compaction for a topic that still has records from before it gained partitions.
+#[must_use]
+pub fn grown_compaction(topic: &str) -> FieldError {
+    let why = format!(
+        "topic {topic} has records from before it gained partitions, and with compaction, the keys that have moved would keep \
+         their old values for ever"
+    );
+    FieldError::rejected(ErrorCode::InvalidArgument, "cleanup.policy", &why, &copy_instead("policy", topic))
+}
+
+fn copy_instead(unchanged: &str, topic: &str) -> String {
+    format!(
+        "an unchanged {unchanged}; create a new topic instead, and fill it with `tidemill copy {topic} NEW --group move \
+         --transactional-id move --until-end`"
+    )
 }
 
 /// Checks the rules that concern more than one key.

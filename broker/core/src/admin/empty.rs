@@ -8,8 +8,12 @@ use tidemill_types::{ErrorCode, Offset, PartitionId, TopicConfig, TopicName, Top
 
 use super::Admin;
 use crate::{
-    access::RequestContext, api::PartitionDescription, error::RequestError, metadata::live_owner,
-    routing::BACKOFF, topic_settings::compacted_growth,
+    access::RequestContext,
+    api::PartitionDescription,
+    error::RequestError,
+    metadata::live_owner,
+    routing::BACKOFF,
+    topic_settings::{compacted_growth, grown_compaction},
 };
 
 /// Partitions that are checked at the same time.
@@ -18,7 +22,8 @@ const CONCURRENCY: usize = 16;
 const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Admin {
-    /// Refuses more partitions for a topic with records that is compacted before or after the change.
+    /// Refuses more partitions for a topic with records that is compacted before or after the change, and compaction for
+    /// one that still has records from before a growth.
     pub(crate) async fn check_compacted_growth(
         &self,
         ctx: &RequestContext,
@@ -28,7 +33,15 @@ impl Admin {
         let compacts = old.config.cleanup.policy.compacts() || config.cleanup.policy.compacts();
         // A mirror topic follows its source. A rebuild finds no empty partitions, so a manifest must be able to add them again.
         let is_exempt = mirror::is_mirrored(&old.config) || old.config.is_unknown();
-        if partitions <= old.partitions || !compacts || is_exempt {
+        if !compacts || is_exempt {
+            return Ok(());
+        }
+        if !old.config.cleanup.policy.compacts()
+            && self.metadata.mirror().table().marked_topics().contains_key(&old.id)
+        {
+            return Err(grown_compaction(old.name.as_str()).into());
+        }
+        if partitions <= old.partitions {
             return Ok(());
         }
         match Box::pin(self.check_empty(ctx, &old.name, false)).await {

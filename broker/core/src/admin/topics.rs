@@ -38,8 +38,8 @@ const ALTER_ATTEMPTS: u32 = 5;
 /// The partition count that a change asks for.
 #[derive(Clone, Copy)]
 pub(crate) struct NewCount {
-    partitions: u32,
-    /// Whether a compacted topic may grow although it has records.
+    partitions: Option<u32>,
+    /// Whether a topic may be compacted although its keys move or have moved.
     allows_compacted: bool,
 }
 
@@ -57,19 +57,19 @@ impl Admin {
         partitions: Option<u32>,
         changes: &'a HashMap<String, String>,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
-        let count = partitions.map(|partitions| NewCount { partitions, allows_compacted: false });
-        self.change_topic(ctx, name, count, changes, OnHold::ReleaseIfConfirmed)
+        let count = NewCount { partitions, allows_compacted: false };
+        self.change_topic(ctx, name, Some(count), changes, OnHold::ReleaseIfConfirmed)
     }
 
     /// [`Self::alter_topic`] for Kafka's API, which also lets a compacted topic with records grow.
     ///
     /// # Errors
     /// The others of [`Self::alter_topic`].
-    pub fn grow_as_in_kafka<'a>(
+    pub fn alter_as_in_kafka<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
-        partitions: u32,
+        partitions: Option<u32>,
         changes: &'a HashMap<String, String>,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         let count = NewCount { partitions, allows_compacted: true };
@@ -86,7 +86,7 @@ impl Admin {
         on_hold: OnHold,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
-            let partitions = new_count.map(|count| count.partitions);
+            let partitions = new_count.and_then(|count| count.partitions);
             let permission = match partitions {
                 None => Permission::Configure,
                 Some(_) => Permission::Alter,

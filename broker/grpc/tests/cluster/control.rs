@@ -137,6 +137,11 @@ async fn a_compacted_topic_grows_only_while_it_is_empty() {
     let grow = v1::AlterTopicRequest { name: "full".into(), partitions: 3, config };
     let refusal = b.admin().alter_topic(grow).await.unwrap_err();
     assert!(refusal.message().contains("tidemill copy"), "{refusal}");
+
+    apply(&b, vec![wish("grown", 2, 1)]).await.unwrap();
+    b.produce("grown", 1, &values("v", 3)).await.unwrap();
+    assert_eq!(done(&one(&b, wish("grown", 3, 1)).await), TopicDone::Changed);
+    assert_eq!(refused(&one(&b, compacted("grown", 3)).await), "INVALID_ARGUMENT");
     b.stop().await;
     c.stop().await;
 }

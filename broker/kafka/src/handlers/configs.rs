@@ -237,7 +237,7 @@ async fn alter_one(
     if validate_only {
         let _permit = admin.permit_change(&call.ctx, &topic, &after).await?;
     } else if !changes.is_empty() {
-        admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
+        admin.alter_as_in_kafka(&call.ctx, &resource.name, None, &changes).await?;
         warnings::log(call, &resource.name, Some(&current), &after);
     }
     Ok(())

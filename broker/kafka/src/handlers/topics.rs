@@ -236,7 +236,7 @@ pub(crate) async fn add_partitions(call: Call, request: CreatePartitionsRequest)
             if request.validate_only {
                 call.broker.tenants().validate_partitions(&call.ctx, &name, count - topic.partitions).await?;
             } else {
-                call.broker.admin().grow_as_in_kafka(&call.ctx, &name, count, &changes).await?;
+                call.broker.admin().alter_as_in_kafka(&call.ctx, &name, Some(count), &changes).await?;
             }
             Ok(())
         };
