@@ -131,6 +131,7 @@ def test_a_replaced_configuration_and_a_change_by_another_front_read_back(cluste
     config = {"retention.bytes": "-1", "min.insync.replicas": "2"}
     replaced = Requests(cluster).request(REPLACE_CONFIGS, [(2, name, list(config.items()))], False)
     assert replaced[1] == [(0, None, 2, name)]
+    config["offload.enabled"] = "false"
     assert read_topic(cluster, name) == ([3], config)
     cluster.cli("topic", "alter", name, "--config", "retention.bytes=5000000")
     assert read_topic(cluster, name) == ([3], {**config, "retention.bytes": "5000000"})
