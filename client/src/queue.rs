@@ -369,7 +369,7 @@ impl Queues {
             };
             let response = match settlement {
                 Settlement::Acknowledge => {
-                    let request = v1::AcknowledgeRequest { queue, receipts };
+                    let request = v1::AcknowledgeRequest { queue, receipts, receive_next: None };
                     self.client.call_patiently(&what, rpc!(queues.acknowledge(request)))
                 }
                 Settlement::Release { delay, error } => {

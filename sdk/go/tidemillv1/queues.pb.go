@@ -855,7 +855,11 @@ type AcknowledgeRequest struct {
 	// Name of the queue.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// 1 to 10 000 receipts.
-	Receipts      []string `protobuf:"bytes,2,rep,name=receipts,proto3" json:"receipts,omitempty"`
+	Receipts []string `protobuf:"bytes,2,rep,name=receipts,proto3" json:"receipts,omitempty"`
+	// Asks for one further message for each lease that this request ends. The new leases are stored in the same write as the
+	// acknowledgement. The broker waits for no message and may return none although some are available, so use Receive or
+	// ReceiveStream for the rest. A message that must be delivered alone is always left to those.
+	ReceiveNext   *ReceiveNext `protobuf:"bytes,3,opt,name=receive_next,json=receiveNext,proto3" json:"receive_next,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -904,6 +908,68 @@ func (x *AcknowledgeRequest) GetReceipts() []string {
 	return nil
 }
 
+func (x *AcknowledgeRequest) GetReceiveNext() *ReceiveNext {
+	if x != nil {
+		return x.ReceiveNext
+	}
+	return nil
+}
+
+// How an acknowledgement leases the next messages. In a FIFO queue they are spread over as many keys as possible.
+type ReceiveNext struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Duration of the leases, up to 12 hours. Absent: the queue's lease duration.
+	LeaseMs *uint32 `protobuf:"varint,1,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
+	// Up to 128 bytes. A retry with the same id gets the same messages while their leases last.
+	AttemptId     string `protobuf:"bytes,2,opt,name=attempt_id,json=attemptId,proto3" json:"attempt_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiveNext) Reset() {
+	*x = ReceiveNext{}
+	mi := &file_tidemill_v1_queues_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiveNext) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiveNext) ProtoMessage() {}
+
+func (x *ReceiveNext) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_queues_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiveNext.ProtoReflect.Descriptor instead.
+func (*ReceiveNext) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReceiveNext) GetLeaseMs() uint32 {
+	if x != nil && x.LeaseMs != nil {
+		return *x.LeaseMs
+	}
+	return 0
+}
+
+func (x *ReceiveNext) GetAttemptId() string {
+	if x != nil {
+		return x.AttemptId
+	}
+	return ""
+}
+
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the queue.
@@ -926,7 +992,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[10]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1004,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[10]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1017,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{10}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -1019,7 +1085,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[11]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1097,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[11]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1110,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{11}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -1089,7 +1155,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[12]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1167,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[12]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1180,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -1141,14 +1207,16 @@ func (x *ExtendRequest) GetLeaseMs() uint32 {
 type SettleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The receipts that failed. The change is durable for all others.
-	Refused       []*RefusedReceipt `protobuf:"bytes,1,rep,name=refused,proto3" json:"refused,omitempty"`
+	Refused []*RefusedReceipt `protobuf:"bytes,1,rep,name=refused,proto3" json:"refused,omitempty"`
+	// The messages that Acknowledge has leased for `receive_next`. Absent if there are none.
+	Next          *ReceiveResponse `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[13]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1228,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[13]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,12 +1241,19 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SettleResponse) GetRefused() []*RefusedReceipt {
 	if x != nil {
 		return x.Refused
+	}
+	return nil
+}
+
+func (x *SettleResponse) GetNext() *ReceiveResponse {
+	if x != nil {
+		return x.Next
 	}
 	return nil
 }
@@ -1195,7 +1270,7 @@ type RefusedReceipt struct {
 
 func (x *RefusedReceipt) Reset() {
 	*x = RefusedReceipt{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[14]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1282,7 @@ func (x *RefusedReceipt) String() string {
 func (*RefusedReceipt) ProtoMessage() {}
 
 func (x *RefusedReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[14]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1295,7 @@ func (x *RefusedReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedReceipt.ProtoReflect.Descriptor instead.
 func (*RefusedReceipt) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RefusedReceipt) GetIndex() uint32 {
@@ -1281,7 +1356,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[15]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1368,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[15]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1381,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Queue) GetName() string {
@@ -1445,7 +1520,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1532,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[16]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1545,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueueActivity) GetFailures() *HandlerFailures {
@@ -1507,7 +1582,7 @@ type QueueWorker struct {
 
 func (x *QueueWorker) Reset() {
 	*x = QueueWorker{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1594,7 @@ func (x *QueueWorker) String() string {
 func (*QueueWorker) ProtoMessage() {}
 
 func (x *QueueWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[17]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1607,7 @@ func (x *QueueWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueWorker.ProtoReflect.Descriptor instead.
 func (*QueueWorker) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueueWorker) GetName() string {
@@ -1572,7 +1647,7 @@ type QueuePartitionActivity struct {
 
 func (x *QueuePartitionActivity) Reset() {
 	*x = QueuePartitionActivity{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1659,7 @@ func (x *QueuePartitionActivity) String() string {
 func (*QueuePartitionActivity) ProtoMessage() {}
 
 func (x *QueuePartitionActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[18]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1672,7 @@ func (x *QueuePartitionActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePartitionActivity.ProtoReflect.Descriptor instead.
 func (*QueuePartitionActivity) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueuePartitionActivity) GetTopic() string {
@@ -1695,7 +1770,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1782,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[19]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1795,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *QueueCounts) GetAvailable() uint64 {
@@ -1896,7 +1971,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +1983,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[20]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +1996,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateQueueRequest) GetName() string {
@@ -1999,7 +2074,7 @@ type AlterQueueRequest struct {
 
 func (x *AlterQueueRequest) Reset() {
 	*x = AlterQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2086,7 @@ func (x *AlterQueueRequest) String() string {
 func (*AlterQueueRequest) ProtoMessage() {}
 
 func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[21]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2099,7 @@ func (x *AlterQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterQueueRequest.ProtoReflect.Descriptor instead.
 func (*AlterQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AlterQueueRequest) GetName() string {
@@ -2049,7 +2124,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2136,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[22]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2149,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{22}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{23}
 }
 
 type ListQueuesResponse struct {
@@ -2087,7 +2162,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2174,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[23]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2187,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{23}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2132,7 +2207,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2219,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[24]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2232,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{24}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DescribeQueueRequest) GetName() string {
@@ -2177,7 +2252,7 @@ type CountConsumersRequest struct {
 
 func (x *CountConsumersRequest) Reset() {
 	*x = CountConsumersRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2264,7 @@ func (x *CountConsumersRequest) String() string {
 func (*CountConsumersRequest) ProtoMessage() {}
 
 func (x *CountConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[25]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2277,7 @@ func (x *CountConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountConsumersRequest.ProtoReflect.Descriptor instead.
 func (*CountConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{25}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountConsumersRequest) GetName() string {
@@ -2222,7 +2297,7 @@ type CountConsumersResponse struct {
 
 func (x *CountConsumersResponse) Reset() {
 	*x = CountConsumersResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2309,7 @@ func (x *CountConsumersResponse) String() string {
 func (*CountConsumersResponse) ProtoMessage() {}
 
 func (x *CountConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[26]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2322,7 @@ func (x *CountConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountConsumersResponse.ProtoReflect.Descriptor instead.
 func (*CountConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{26}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CountConsumersResponse) GetConsumers() uint64 {
@@ -2269,7 +2344,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2356,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[27]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2369,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{27}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PurgeQueueRequest) GetName() string {
@@ -2321,7 +2396,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2408,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[28]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2421,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{28}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -2375,7 +2450,7 @@ type RedriveQueueRequest struct {
 
 func (x *RedriveQueueRequest) Reset() {
 	*x = RedriveQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2462,7 @@ func (x *RedriveQueueRequest) String() string {
 func (*RedriveQueueRequest) ProtoMessage() {}
 
 func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[29]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2475,7 @@ func (x *RedriveQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueRequest.ProtoReflect.Descriptor instead.
 func (*RedriveQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{29}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RedriveQueueRequest) GetName() string {
@@ -2457,7 +2532,7 @@ type RedriveQueueResponse struct {
 
 func (x *RedriveQueueResponse) Reset() {
 	*x = RedriveQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2469,7 +2544,7 @@ func (x *RedriveQueueResponse) String() string {
 func (*RedriveQueueResponse) ProtoMessage() {}
 
 func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[30]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2482,7 +2557,7 @@ func (x *RedriveQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveQueueResponse.ProtoReflect.Descriptor instead.
 func (*RedriveQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{30}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RedriveQueueResponse) GetMoved() uint64 {
@@ -2538,7 +2613,7 @@ type PeekMessagesRequest struct {
 
 func (x *PeekMessagesRequest) Reset() {
 	*x = PeekMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2625,7 @@ func (x *PeekMessagesRequest) String() string {
 func (*PeekMessagesRequest) ProtoMessage() {}
 
 func (x *PeekMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[31]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2638,7 @@ func (x *PeekMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PeekMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{31}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PeekMessagesRequest) GetQueue() string {
@@ -2613,7 +2688,7 @@ type PeekMessagesResponse struct {
 
 func (x *PeekMessagesResponse) Reset() {
 	*x = PeekMessagesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2700,7 @@ func (x *PeekMessagesResponse) String() string {
 func (*PeekMessagesResponse) ProtoMessage() {}
 
 func (x *PeekMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[32]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2713,7 @@ func (x *PeekMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PeekMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{32}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PeekMessagesResponse) GetMessages() []*PeekedMessage {
@@ -2672,7 +2747,7 @@ type PeekedMessage struct {
 
 func (x *PeekedMessage) Reset() {
 	*x = PeekedMessage{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2759,7 @@ func (x *PeekedMessage) String() string {
 func (*PeekedMessage) ProtoMessage() {}
 
 func (x *PeekedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[33]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2772,7 @@ func (x *PeekedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeekedMessage.ProtoReflect.Descriptor instead.
 func (*PeekedMessage) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{33}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PeekedMessage) GetPosition() string {
@@ -2744,7 +2819,7 @@ type RedriveMessagesRequest struct {
 
 func (x *RedriveMessagesRequest) Reset() {
 	*x = RedriveMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2831,7 @@ func (x *RedriveMessagesRequest) String() string {
 func (*RedriveMessagesRequest) ProtoMessage() {}
 
 func (x *RedriveMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[34]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2844,7 @@ func (x *RedriveMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RedriveMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{34}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RedriveMessagesRequest) GetQueue() string {
@@ -2814,7 +2889,7 @@ type DeleteMessagesRequest struct {
 
 func (x *DeleteMessagesRequest) Reset() {
 	*x = DeleteMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +2901,7 @@ func (x *DeleteMessagesRequest) String() string {
 func (*DeleteMessagesRequest) ProtoMessage() {}
 
 func (x *DeleteMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[35]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +2914,7 @@ func (x *DeleteMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{35}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteMessagesRequest) GetQueue() string {
@@ -2875,7 +2950,7 @@ type DeadLetterMessagesRequest struct {
 
 func (x *DeadLetterMessagesRequest) Reset() {
 	*x = DeadLetterMessagesRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2887,7 +2962,7 @@ func (x *DeadLetterMessagesRequest) String() string {
 func (*DeadLetterMessagesRequest) ProtoMessage() {}
 
 func (x *DeadLetterMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[36]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +2975,7 @@ func (x *DeadLetterMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{36}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeadLetterMessagesRequest) GetQueue() string {
@@ -2929,7 +3004,7 @@ type ChosenMessagesResponse struct {
 
 func (x *ChosenMessagesResponse) Reset() {
 	*x = ChosenMessagesResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3016,7 @@ func (x *ChosenMessagesResponse) String() string {
 func (*ChosenMessagesResponse) ProtoMessage() {}
 
 func (x *ChosenMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[37]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3029,7 @@ func (x *ChosenMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChosenMessagesResponse.ProtoReflect.Descriptor instead.
 func (*ChosenMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{37}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChosenMessagesResponse) GetDone() uint32 {
@@ -2986,7 +3061,7 @@ type SkippedMessage struct {
 
 func (x *SkippedMessage) Reset() {
 	*x = SkippedMessage{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3073,7 @@ func (x *SkippedMessage) String() string {
 func (*SkippedMessage) ProtoMessage() {}
 
 func (x *SkippedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[38]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3086,7 @@ func (x *SkippedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedMessage.ProtoReflect.Descriptor instead.
 func (*SkippedMessage) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{38}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SkippedMessage) GetPosition() string {
@@ -3045,7 +3120,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3132,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[39]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3145,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{39}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PauseQueueRequest) GetName() string {
@@ -3090,7 +3165,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3177,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[40]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3190,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{40}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResumeQueueRequest) GetName() string {
@@ -3135,7 +3210,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3147,7 +3222,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[41]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3160,7 +3235,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{41}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -3178,7 +3253,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_tidemill_v1_queues_proto_msgTypes[42]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3265,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_queues_proto_msgTypes[42]
+	mi := &file_tidemill_v1_queues_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3278,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{42}
+	return file_tidemill_v1_queues_proto_rawDescGZIP(), []int{43}
 }
 
 var File_tidemill_v1_queues_proto protoreflect.FileDescriptor
@@ -3290,10 +3365,16 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"deliveries\x18\x05 \x01(\rR\n" +
 	"deliveries\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"F\n" +
+	"\x05error\x18\a \x01(\tR\x05error\"\x83\x01\n" +
 	"\x12AcknowledgeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
-	"\breceipts\x18\x02 \x03(\tR\breceipts\"\xf3\x01\n" +
+	"\breceipts\x18\x02 \x03(\tR\breceipts\x12;\n" +
+	"\freceive_next\x18\x03 \x01(\v2\x18.tidemill.v1.ReceiveNextR\vreceiveNext\"Y\n" +
+	"\vReceiveNext\x12\x1e\n" +
+	"\blease_ms\x18\x01 \x01(\rH\x00R\aleaseMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"attempt_id\x18\x02 \x01(\tR\tattemptIdB\v\n" +
+	"\t_lease_ms\"\xf3\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x1e\n" +
@@ -3315,9 +3396,10 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x1e\n" +
 	"\blease_ms\x18\x03 \x01(\rH\x00R\aleaseMs\x88\x01\x01B\v\n" +
-	"\t_lease_ms\"G\n" +
+	"\t_lease_ms\"y\n" +
 	"\x0eSettleResponse\x125\n" +
-	"\arefused\x18\x01 \x03(\v2\x1b.tidemill.v1.RefusedReceiptR\arefused\"P\n" +
+	"\arefused\x18\x01 \x03(\v2\x1b.tidemill.v1.RefusedReceiptR\arefused\x120\n" +
+	"\x04next\x18\x02 \x01(\v2\x1c.tidemill.v1.ReceiveResponseR\x04next\"P\n" +
 	"\x0eRefusedReceipt\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
 	"\x05error\x18\x02 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xdd\x05\n" +
@@ -3521,7 +3603,7 @@ func file_tidemill_v1_queues_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_queues_proto_rawDescData
 }
 
-var file_tidemill_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_tidemill_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_tidemill_v1_queues_proto_goTypes = []any{
 	(*SendRequest)(nil),               // 0: tidemill.v1.SendRequest
 	(*OutgoingMessage)(nil),           // 1: tidemill.v1.OutgoingMessage
@@ -3533,130 +3615,133 @@ var file_tidemill_v1_queues_proto_goTypes = []any{
 	(*QueueMessage)(nil),              // 7: tidemill.v1.QueueMessage
 	(*DeadLetter)(nil),                // 8: tidemill.v1.DeadLetter
 	(*AcknowledgeRequest)(nil),        // 9: tidemill.v1.AcknowledgeRequest
-	(*ReleaseRequest)(nil),            // 10: tidemill.v1.ReleaseRequest
-	(*RejectRequest)(nil),             // 11: tidemill.v1.RejectRequest
-	(*ExtendRequest)(nil),             // 12: tidemill.v1.ExtendRequest
-	(*SettleResponse)(nil),            // 13: tidemill.v1.SettleResponse
-	(*RefusedReceipt)(nil),            // 14: tidemill.v1.RefusedReceipt
-	(*Queue)(nil),                     // 15: tidemill.v1.Queue
-	(*QueueActivity)(nil),             // 16: tidemill.v1.QueueActivity
-	(*QueueWorker)(nil),               // 17: tidemill.v1.QueueWorker
-	(*QueuePartitionActivity)(nil),    // 18: tidemill.v1.QueuePartitionActivity
-	(*QueueCounts)(nil),               // 19: tidemill.v1.QueueCounts
-	(*CreateQueueRequest)(nil),        // 20: tidemill.v1.CreateQueueRequest
-	(*AlterQueueRequest)(nil),         // 21: tidemill.v1.AlterQueueRequest
-	(*ListQueuesRequest)(nil),         // 22: tidemill.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),        // 23: tidemill.v1.ListQueuesResponse
-	(*DescribeQueueRequest)(nil),      // 24: tidemill.v1.DescribeQueueRequest
-	(*CountConsumersRequest)(nil),     // 25: tidemill.v1.CountConsumersRequest
-	(*CountConsumersResponse)(nil),    // 26: tidemill.v1.CountConsumersResponse
-	(*PurgeQueueRequest)(nil),         // 27: tidemill.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),        // 28: tidemill.v1.PurgeQueueResponse
-	(*RedriveQueueRequest)(nil),       // 29: tidemill.v1.RedriveQueueRequest
-	(*RedriveQueueResponse)(nil),      // 30: tidemill.v1.RedriveQueueResponse
-	(*PeekMessagesRequest)(nil),       // 31: tidemill.v1.PeekMessagesRequest
-	(*PeekMessagesResponse)(nil),      // 32: tidemill.v1.PeekMessagesResponse
-	(*PeekedMessage)(nil),             // 33: tidemill.v1.PeekedMessage
-	(*RedriveMessagesRequest)(nil),    // 34: tidemill.v1.RedriveMessagesRequest
-	(*DeleteMessagesRequest)(nil),     // 35: tidemill.v1.DeleteMessagesRequest
-	(*DeadLetterMessagesRequest)(nil), // 36: tidemill.v1.DeadLetterMessagesRequest
-	(*ChosenMessagesResponse)(nil),    // 37: tidemill.v1.ChosenMessagesResponse
-	(*SkippedMessage)(nil),            // 38: tidemill.v1.SkippedMessage
-	(*PauseQueueRequest)(nil),         // 39: tidemill.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),        // 40: tidemill.v1.ResumeQueueRequest
-	(*DeleteQueueRequest)(nil),        // 41: tidemill.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),       // 42: tidemill.v1.DeleteQueueResponse
-	nil,                               // 43: tidemill.v1.Queue.SettingsEntry
-	nil,                               // 44: tidemill.v1.CreateQueueRequest.SettingsEntry
-	nil,                               // 45: tidemill.v1.CreateQueueRequest.TopicConfigEntry
-	nil,                               // 46: tidemill.v1.AlterQueueRequest.SettingsEntry
-	(*Publisher)(nil),                 // 47: tidemill.v1.Publisher
-	(*Header)(nil),                    // 48: tidemill.v1.Header
-	(*Error)(nil),                     // 49: tidemill.v1.Error
-	(*Owner)(nil),                     // 50: tidemill.v1.Owner
-	(*AppliedPolicies)(nil),           // 51: tidemill.v1.AppliedPolicies
-	(*HandlerFailures)(nil),           // 52: tidemill.v1.HandlerFailures
-	(*StartAt)(nil),                   // 53: tidemill.v1.StartAt
-	(IfExists)(0),                     // 54: tidemill.v1.IfExists
+	(*ReceiveNext)(nil),               // 10: tidemill.v1.ReceiveNext
+	(*ReleaseRequest)(nil),            // 11: tidemill.v1.ReleaseRequest
+	(*RejectRequest)(nil),             // 12: tidemill.v1.RejectRequest
+	(*ExtendRequest)(nil),             // 13: tidemill.v1.ExtendRequest
+	(*SettleResponse)(nil),            // 14: tidemill.v1.SettleResponse
+	(*RefusedReceipt)(nil),            // 15: tidemill.v1.RefusedReceipt
+	(*Queue)(nil),                     // 16: tidemill.v1.Queue
+	(*QueueActivity)(nil),             // 17: tidemill.v1.QueueActivity
+	(*QueueWorker)(nil),               // 18: tidemill.v1.QueueWorker
+	(*QueuePartitionActivity)(nil),    // 19: tidemill.v1.QueuePartitionActivity
+	(*QueueCounts)(nil),               // 20: tidemill.v1.QueueCounts
+	(*CreateQueueRequest)(nil),        // 21: tidemill.v1.CreateQueueRequest
+	(*AlterQueueRequest)(nil),         // 22: tidemill.v1.AlterQueueRequest
+	(*ListQueuesRequest)(nil),         // 23: tidemill.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),        // 24: tidemill.v1.ListQueuesResponse
+	(*DescribeQueueRequest)(nil),      // 25: tidemill.v1.DescribeQueueRequest
+	(*CountConsumersRequest)(nil),     // 26: tidemill.v1.CountConsumersRequest
+	(*CountConsumersResponse)(nil),    // 27: tidemill.v1.CountConsumersResponse
+	(*PurgeQueueRequest)(nil),         // 28: tidemill.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),        // 29: tidemill.v1.PurgeQueueResponse
+	(*RedriveQueueRequest)(nil),       // 30: tidemill.v1.RedriveQueueRequest
+	(*RedriveQueueResponse)(nil),      // 31: tidemill.v1.RedriveQueueResponse
+	(*PeekMessagesRequest)(nil),       // 32: tidemill.v1.PeekMessagesRequest
+	(*PeekMessagesResponse)(nil),      // 33: tidemill.v1.PeekMessagesResponse
+	(*PeekedMessage)(nil),             // 34: tidemill.v1.PeekedMessage
+	(*RedriveMessagesRequest)(nil),    // 35: tidemill.v1.RedriveMessagesRequest
+	(*DeleteMessagesRequest)(nil),     // 36: tidemill.v1.DeleteMessagesRequest
+	(*DeadLetterMessagesRequest)(nil), // 37: tidemill.v1.DeadLetterMessagesRequest
+	(*ChosenMessagesResponse)(nil),    // 38: tidemill.v1.ChosenMessagesResponse
+	(*SkippedMessage)(nil),            // 39: tidemill.v1.SkippedMessage
+	(*PauseQueueRequest)(nil),         // 40: tidemill.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),        // 41: tidemill.v1.ResumeQueueRequest
+	(*DeleteQueueRequest)(nil),        // 42: tidemill.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),       // 43: tidemill.v1.DeleteQueueResponse
+	nil,                               // 44: tidemill.v1.Queue.SettingsEntry
+	nil,                               // 45: tidemill.v1.CreateQueueRequest.SettingsEntry
+	nil,                               // 46: tidemill.v1.CreateQueueRequest.TopicConfigEntry
+	nil,                               // 47: tidemill.v1.AlterQueueRequest.SettingsEntry
+	(*Publisher)(nil),                 // 48: tidemill.v1.Publisher
+	(*Header)(nil),                    // 49: tidemill.v1.Header
+	(*Error)(nil),                     // 50: tidemill.v1.Error
+	(*Owner)(nil),                     // 51: tidemill.v1.Owner
+	(*AppliedPolicies)(nil),           // 52: tidemill.v1.AppliedPolicies
+	(*HandlerFailures)(nil),           // 53: tidemill.v1.HandlerFailures
+	(*StartAt)(nil),                   // 54: tidemill.v1.StartAt
+	(IfExists)(0),                     // 55: tidemill.v1.IfExists
 }
 var file_tidemill_v1_queues_proto_depIdxs = []int32{
 	1,  // 0: tidemill.v1.SendRequest.messages:type_name -> tidemill.v1.OutgoingMessage
-	47, // 1: tidemill.v1.SendRequest.publisher:type_name -> tidemill.v1.Publisher
-	48, // 2: tidemill.v1.OutgoingMessage.headers:type_name -> tidemill.v1.Header
+	48, // 1: tidemill.v1.SendRequest.publisher:type_name -> tidemill.v1.Publisher
+	49, // 2: tidemill.v1.OutgoingMessage.headers:type_name -> tidemill.v1.Header
 	3,  // 3: tidemill.v1.SendResponse.results:type_name -> tidemill.v1.SendResult
-	47, // 4: tidemill.v1.SendResponse.publisher:type_name -> tidemill.v1.Publisher
-	49, // 5: tidemill.v1.SendResult.error:type_name -> tidemill.v1.Error
+	48, // 4: tidemill.v1.SendResponse.publisher:type_name -> tidemill.v1.Publisher
+	50, // 5: tidemill.v1.SendResult.error:type_name -> tidemill.v1.Error
 	7,  // 6: tidemill.v1.ReceiveResponse.messages:type_name -> tidemill.v1.QueueMessage
-	48, // 7: tidemill.v1.QueueMessage.headers:type_name -> tidemill.v1.Header
+	49, // 7: tidemill.v1.QueueMessage.headers:type_name -> tidemill.v1.Header
 	8,  // 8: tidemill.v1.QueueMessage.dead_letter:type_name -> tidemill.v1.DeadLetter
-	14, // 9: tidemill.v1.SettleResponse.refused:type_name -> tidemill.v1.RefusedReceipt
-	49, // 10: tidemill.v1.RefusedReceipt.error:type_name -> tidemill.v1.Error
-	43, // 11: tidemill.v1.Queue.settings:type_name -> tidemill.v1.Queue.SettingsEntry
-	19, // 12: tidemill.v1.Queue.counts:type_name -> tidemill.v1.QueueCounts
-	50, // 13: tidemill.v1.Queue.owner:type_name -> tidemill.v1.Owner
-	51, // 14: tidemill.v1.Queue.policies:type_name -> tidemill.v1.AppliedPolicies
-	16, // 15: tidemill.v1.Queue.activity:type_name -> tidemill.v1.QueueActivity
-	52, // 16: tidemill.v1.QueueActivity.failures:type_name -> tidemill.v1.HandlerFailures
-	17, // 17: tidemill.v1.QueueActivity.workers:type_name -> tidemill.v1.QueueWorker
-	18, // 18: tidemill.v1.QueueActivity.partitions:type_name -> tidemill.v1.QueuePartitionActivity
-	52, // 19: tidemill.v1.QueueWorker.failures:type_name -> tidemill.v1.HandlerFailures
-	52, // 20: tidemill.v1.QueuePartitionActivity.worst_message:type_name -> tidemill.v1.HandlerFailures
-	44, // 21: tidemill.v1.CreateQueueRequest.settings:type_name -> tidemill.v1.CreateQueueRequest.SettingsEntry
-	45, // 22: tidemill.v1.CreateQueueRequest.topic_config:type_name -> tidemill.v1.CreateQueueRequest.TopicConfigEntry
-	53, // 23: tidemill.v1.CreateQueueRequest.start_at:type_name -> tidemill.v1.StartAt
-	54, // 24: tidemill.v1.CreateQueueRequest.if_exists:type_name -> tidemill.v1.IfExists
-	46, // 25: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
-	15, // 26: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
-	33, // 27: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
-	7,  // 28: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
-	38, // 29: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
-	0,  // 30: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
-	4,  // 31: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
-	5,  // 32: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
-	9,  // 33: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
-	10, // 34: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
-	11, // 35: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
-	12, // 36: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
-	20, // 37: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
-	21, // 38: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
-	22, // 39: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
-	24, // 40: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
-	25, // 41: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
-	27, // 42: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
-	29, // 43: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
-	31, // 44: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
-	34, // 45: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
-	35, // 46: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
-	36, // 47: tidemill.v1.Queues.DeadLetterMessages:input_type -> tidemill.v1.DeadLetterMessagesRequest
-	39, // 48: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
-	40, // 49: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
-	41, // 50: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
-	2,  // 51: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
-	6,  // 52: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
-	6,  // 53: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
-	13, // 54: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
-	13, // 55: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
-	13, // 56: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
-	13, // 57: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
-	15, // 58: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
-	15, // 59: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
-	23, // 60: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
-	15, // 61: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
-	26, // 62: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
-	28, // 63: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
-	30, // 64: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
-	32, // 65: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
-	37, // 66: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	37, // 67: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	37, // 68: tidemill.v1.Queues.DeadLetterMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	15, // 69: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
-	15, // 70: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
-	42, // 71: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
-	51, // [51:72] is the sub-list for method output_type
-	30, // [30:51] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	10, // 9: tidemill.v1.AcknowledgeRequest.receive_next:type_name -> tidemill.v1.ReceiveNext
+	15, // 10: tidemill.v1.SettleResponse.refused:type_name -> tidemill.v1.RefusedReceipt
+	6,  // 11: tidemill.v1.SettleResponse.next:type_name -> tidemill.v1.ReceiveResponse
+	50, // 12: tidemill.v1.RefusedReceipt.error:type_name -> tidemill.v1.Error
+	44, // 13: tidemill.v1.Queue.settings:type_name -> tidemill.v1.Queue.SettingsEntry
+	20, // 14: tidemill.v1.Queue.counts:type_name -> tidemill.v1.QueueCounts
+	51, // 15: tidemill.v1.Queue.owner:type_name -> tidemill.v1.Owner
+	52, // 16: tidemill.v1.Queue.policies:type_name -> tidemill.v1.AppliedPolicies
+	17, // 17: tidemill.v1.Queue.activity:type_name -> tidemill.v1.QueueActivity
+	53, // 18: tidemill.v1.QueueActivity.failures:type_name -> tidemill.v1.HandlerFailures
+	18, // 19: tidemill.v1.QueueActivity.workers:type_name -> tidemill.v1.QueueWorker
+	19, // 20: tidemill.v1.QueueActivity.partitions:type_name -> tidemill.v1.QueuePartitionActivity
+	53, // 21: tidemill.v1.QueueWorker.failures:type_name -> tidemill.v1.HandlerFailures
+	53, // 22: tidemill.v1.QueuePartitionActivity.worst_message:type_name -> tidemill.v1.HandlerFailures
+	45, // 23: tidemill.v1.CreateQueueRequest.settings:type_name -> tidemill.v1.CreateQueueRequest.SettingsEntry
+	46, // 24: tidemill.v1.CreateQueueRequest.topic_config:type_name -> tidemill.v1.CreateQueueRequest.TopicConfigEntry
+	54, // 25: tidemill.v1.CreateQueueRequest.start_at:type_name -> tidemill.v1.StartAt
+	55, // 26: tidemill.v1.CreateQueueRequest.if_exists:type_name -> tidemill.v1.IfExists
+	47, // 27: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
+	16, // 28: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
+	34, // 29: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
+	7,  // 30: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
+	39, // 31: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
+	0,  // 32: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
+	4,  // 33: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
+	5,  // 34: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
+	9,  // 35: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
+	11, // 36: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
+	12, // 37: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
+	13, // 38: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
+	21, // 39: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
+	22, // 40: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
+	23, // 41: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
+	25, // 42: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
+	26, // 43: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
+	28, // 44: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
+	30, // 45: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
+	32, // 46: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
+	35, // 47: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
+	36, // 48: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
+	37, // 49: tidemill.v1.Queues.DeadLetterMessages:input_type -> tidemill.v1.DeadLetterMessagesRequest
+	40, // 50: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
+	41, // 51: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
+	42, // 52: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
+	2,  // 53: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
+	6,  // 54: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
+	6,  // 55: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
+	14, // 56: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
+	14, // 57: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
+	14, // 58: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
+	14, // 59: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
+	16, // 60: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
+	16, // 61: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
+	24, // 62: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
+	16, // 63: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
+	27, // 64: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
+	29, // 65: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
+	31, // 66: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
+	33, // 67: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
+	38, // 68: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	38, // 69: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	38, // 70: tidemill.v1.Queues.DeadLetterMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	16, // 71: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
+	16, // 72: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
+	43, // 73: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
+	53, // [53:74] is the sub-list for method output_type
+	32, // [32:53] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_queues_proto_init() }
@@ -3671,16 +3756,17 @@ func file_tidemill_v1_queues_proto_init() {
 	file_tidemill_v1_queues_proto_msgTypes[5].OneofWrappers = []any{}
 	file_tidemill_v1_queues_proto_msgTypes[7].OneofWrappers = []any{}
 	file_tidemill_v1_queues_proto_msgTypes[10].OneofWrappers = []any{}
-	file_tidemill_v1_queues_proto_msgTypes[12].OneofWrappers = []any{}
-	file_tidemill_v1_queues_proto_msgTypes[19].OneofWrappers = []any{}
-	file_tidemill_v1_queues_proto_msgTypes[30].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[11].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[20].OneofWrappers = []any{}
+	file_tidemill_v1_queues_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_queues_proto_rawDesc), len(file_tidemill_v1_queues_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -59,7 +59,7 @@ type QueuesClient interface {
 	// Leases messages as they become available, up to the credit that the client has granted. If this call or Receive is cancelled,
 	// messages that were not sent become available at once, and their delivery does not count.
 	ReceiveStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReceiveStreamRequest, ReceiveResponse], error)
-	// Removes messages from the queue. Acknowledging a message again succeeds.
+	// Removes messages from the queue. Acknowledging a message again succeeds. It can also lease the next messages.
 	Acknowledge(ctx context.Context, in *AcknowledgeRequest, opts ...grpc.CallOption) (*SettleResponse, error)
 	// Ends leases, so that the messages are delivered again. A message that has failed for too long becomes a dead letter.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*SettleResponse, error)
@@ -333,7 +333,7 @@ type QueuesServer interface {
 	// Leases messages as they become available, up to the credit that the client has granted. If this call or Receive is cancelled,
 	// messages that were not sent become available at once, and their delivery does not count.
 	ReceiveStream(grpc.BidiStreamingServer[ReceiveStreamRequest, ReceiveResponse]) error
-	// Removes messages from the queue. Acknowledging a message again succeeds.
+	// Removes messages from the queue. Acknowledging a message again succeeds. It can also lease the next messages.
 	Acknowledge(context.Context, *AcknowledgeRequest) (*SettleResponse, error)
 	// Ends leases, so that the messages are delivered again. A message that has failed for too long becomes a dead letter.
 	Release(context.Context, *ReleaseRequest) (*SettleResponse, error)

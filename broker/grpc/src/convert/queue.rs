@@ -202,5 +202,5 @@ pub(crate) fn settled(results: &[Result<(), RequestError>]) -> Result<v1::Settle
     }
     let refused =
         failures().map(|(i, e)| v1::RefusedReceipt { index: count(i), error: Some(error::item(e)) });
-    Ok(v1::SettleResponse { refused: refused.collect() })
+    Ok(v1::SettleResponse { refused: refused.collect(), next: None })
 }

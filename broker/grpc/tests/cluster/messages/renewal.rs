@@ -221,7 +221,8 @@ async fn a_worker_that_allows_it_keeps_its_leases_and_the_others_continue() {
 
     let b = cluster.broker("b").await;
     assert_renewed(&mut worker).await;
-    let request = v1::AcknowledgeRequest { queue: "q".into(), receipts: vec![first.receipt] };
+    let request =
+        v1::AcknowledgeRequest { queue: "q".into(), receipts: vec![first.receipt], receive_next: None };
     assert_eq!(queues(&b).acknowledge(request).await.unwrap().into_inner().refused, []);
     send(&b, "second").await;
     let second = next_message(&mut released).await;

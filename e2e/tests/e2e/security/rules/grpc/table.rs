@@ -183,7 +183,7 @@ fn transactions(fixture: &Fixture) -> Vec<Rule> {
 fn queues() -> Vec<Rule> {
     let message = v1::OutgoingMessage { body: "job".into(), ..Default::default() };
     // All four requests begin with these fields.
-    let settle = v1::AcknowledgeRequest { queue: "jobs".into(), receipts: vec!["00".into()] };
+    let settle = v1::AcknowledgeRequest { queue: "jobs".into(), receipts: vec!["00".into()], receive_next: None };
     vec![
         rule("v1.Queues/CreateQueue", &["manage:group:jobs", "manage:topic:jobs"], Succeeds, &v1::CreateQueueRequest { name: "jobs".into(), ..Default::default() }),
         rule("v1.Queues/AlterQueue", &["manage:group:jobs", "manage:topic:jobs"], Succeeds, &v1::AlterQueueRequest { name: "jobs".into(), settings: [("queue.lease.ms".into(), "60000".into())].into() }),
