@@ -30,18 +30,24 @@ pub(crate) async fn read(
     let mut charge = session.memory().reserve_request(COPIES * announced, Deadline::NONE).await?;
     let bytes = http::collect(body, MAX_BYTES).await?;
     meter.charge_body(bytes.len());
-    let size = JsonSize::of(&bytes);
+    let text = tidemill_types::text::decode(&bytes).map_err(not_json)?;
+    drop(bytes);
+    let size = JsonSize::of(text.as_bytes());
     if size.values() > MAX_VALUES {
         return Err(too_large());
     }
     // The parsed size covers two of the copies.
-    charge.set((COPIES - 2) * bytes.len() + size.parsed_bytes());
+    charge.set((COPIES - 2) * text.len() + size.parsed_bytes());
     charge.unwatch();
-    match serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)) {
+    match serde_json::from_str(&text) {
         Ok(object @ Value::Object(_)) => Ok((object, charge)),
         Ok(_) => Err(ApiError::new(400, "the request body must be a JSON object")),
-        Err(error) => Err(ApiError::new(400, format!("the request body is not valid JSON: {error}"))),
+        Err(error) => Err(not_json(error)),
     }
+}
+
+fn not_json(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new(400, format!("the request body is not valid JSON: {error}"))
 }
 
 impl From<BodyError> for ApiError {

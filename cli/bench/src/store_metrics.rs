@@ -23,10 +23,11 @@ pub(super) struct StoreMetrics {
 impl StoreMetrics {
     /// Scrapes each HTTP address.
     pub(super) async fn scrape(addresses: &[String], token_file: Option<&Path>) -> Result<Self, CliError> {
-        let tokens = token_file.map(std::fs::read_to_string).transpose();
+        let unusable = |why: String| CliError::usage("--metrics-token-file", why);
+        let bytes = token_file.map(std::fs::read).transpose().map_err(|e| unusable(e.to_string()))?;
         let tokens =
-            tokens.map_err(|e| CliError::usage("--metrics-token-file", e.to_string()))?.unwrap_or_default();
-        let token = tokens.trim_start_matches('\u{feff}').split_whitespace().next();
+            tidemill_types::text::decode(&bytes.unwrap_or_default()).map_err(|e| unusable(e.to_string()))?;
+        let token = tokens.split_whitespace().next();
         let header = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
         let mut all = Self::default();
         for address in addresses {

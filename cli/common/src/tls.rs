@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_runtime::net::tls::{Mode, RoleTls, ServerTls, TlsError};
-use tidemill_types::{role::DEFAULT_TRUST_DOMAIN, text::UTF8_BOM};
+use tidemill_types::{role::DEFAULT_TRUST_DOMAIN, text};
 
 use crate::error::CliError;
 
@@ -68,7 +68,7 @@ impl RoleCertificate {
         let (file, name) = (dir.join("tls.crt"), format!("{role}.{}", self.tls_domain));
         let refuse = |why: String| CliError::usage("TLS", format!("cannot use {file:?}: {why}"));
         let pem = std::fs::read(&file).map_err(|e| refuse(e.to_string()))?;
-        let pem = String::from_utf8_lossy(pem.strip_prefix(UTF8_BOM).unwrap_or(&pem));
+        let pem = text::decode(&pem).map_err(|e| refuse(e.to_string()))?;
         if tidemill_certs::dns_names(&pem).map_err(|e| refuse(e.to_string()))?.contains(&name) {
             return Ok(());
         }

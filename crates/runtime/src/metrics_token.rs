@@ -61,9 +61,11 @@ impl MetricsToken {
 
 /// The tokens in a file, at least one.
 fn read_tokens(file: &Path) -> io::Result<Vec<String>> {
-    let mut text = String::new();
-    let size = File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.is_empty());
+    let mut bytes = Vec::new();
+    let size = File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    let text =
+        tidemill_types::text::decode(&bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let tokens: Vec<String> = lines.map(str::to_owned).collect();
     let is_valid =
         |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|b| b.is_ascii_graphic());

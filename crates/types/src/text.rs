@@ -2,89 +2,69 @@
 
 use std::borrow::Cow;
 
-/// The UTF-8 byte order mark.
-pub const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
-
-/// A text encoding other than UTF-8.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WideEncoding {
-    /// Little-endian UTF-16, which Windows PowerShell writes.
-    Utf16Le,
-    /// Big-endian UTF-16.
-    Utf16Be,
-    /// UTF-32, which is recognised only to name it in an error.
-    Utf32,
-}
-
-impl WideEncoding {
-    /// The encoding that a byte order mark at the start of `bytes` declares.
-    #[must_use]
-    pub fn from_bom(bytes: &[u8]) -> Option<Self> {
-        match bytes {
-            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some(Self::Utf32),
-            [0xff, 0xfe, ..] => Some(Self::Utf16Le),
-            [0xfe, 0xff, ..] => Some(Self::Utf16Be),
-            _ => None,
-        }
-    }
-
-    /// Decodes complete characters.
-    ///
-    /// # Errors
-    /// UTF-32, an odd length or an unpaired surrogate.
-    pub fn decode(self, bytes: &[u8]) -> Result<String, DecodeError> {
-        let unit: fn([u8; 2]) -> u16 = match self {
-            Self::Utf16Le => u16::from_le_bytes,
-            Self::Utf16Be => u16::from_be_bytes,
-            Self::Utf32 => return Err(DecodeError::Utf32),
-        };
-        let (pairs, []) = bytes.as_chunks::<2>() else { return Err(DecodeError::InvalidUtf16) };
-        char::decode_utf16(pairs.iter().copied().map(unit))
-            .collect::<Result<_, _>>()
-            .map_err(|_| DecodeError::InvalidUtf16)
-    }
-}
+use encoding_rs::{Decoder, Encoding, UTF_8};
 
 /// Why bytes are not text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DecodeError {
-    /// Probably a legacy code page.
-    #[error("line {line} is not valid UTF-8; save the file as UTF-8")]
-    InvalidUtf8 {
-        /// The line, from 1.
-        line: usize,
-    },
-    /// The byte order mark says UTF-16, and the rest is not.
-    #[error("the text starts with a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8")]
-    InvalidUtf16,
-    /// See [`looks_like_utf16`].
-    #[error("the text looks like UTF-16 without a byte order mark; save it as UTF-8")]
-    Utf16WithoutBom,
-    /// Not supported.
-    #[error("the text is UTF-32; save it as UTF-8")]
-    Utf32,
+#[error("line {line} is not valid {encoding}; save the text as UTF-8")]
+pub struct DecodeError {
+    encoding: &'static str,
+    line: usize,
 }
 
-/// Whether `bytes` start with two ASCII characters in UTF-16.
-#[must_use]
-pub fn looks_like_utf16(bytes: &[u8]) -> bool {
-    let text = |b: &u8| b.is_ascii_graphic() || b.is_ascii_whitespace();
-    matches!(bytes, [a, 0, b, 0, ..] | [0, a, 0, b, ..] if text(a) && text(b))
+impl DecodeError {
+    /// `text` has U+FFFD in place of what is malformed, and begins after `earlier_lines`.
+    fn new(encoding: &'static Encoding, text: &str, earlier_lines: usize) -> Self {
+        let lines = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER).filter(|c| *c == '\n');
+        Self { encoding: encoding.name(), line: earlier_lines + lines.count() + 1 }
+    }
 }
 
-/// Decodes a whole file: UTF-8 with or without a byte order mark, or UTF-16 with one. The mark is removed.
+/// Decodes a whole file or body: UTF-8 with or without a byte order mark, or UTF-16 with one. The mark is removed.
 ///
 /// # Errors
 /// [`DecodeError`] names the cause.
 pub fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
-    let text = match WideEncoding::from_bom(bytes) {
-        Some(encoding) => Cow::Owned(encoding.decode(bytes)?),
-        None if looks_like_utf16(bytes) => return Err(DecodeError::Utf16WithoutBom),
-        None => Cow::Borrowed(std::str::from_utf8(bytes).map_err(|e| DecodeError::InvalidUtf8 {
-            line: bytes[..e.valid_up_to()].split(|b| *b == b'\n').count(),
-        })?),
-    };
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    match UTF_8.decode(bytes) {
+        (text, _, false) => Ok(text.into_owned()),
+        (text, encoding, true) => Err(DecodeError::new(encoding, &text, 0)),
+    }
+}
+
+/// Removes UTF-8's byte order mark from the start of bytes that need not be text.
+#[must_use]
+pub fn without_mark(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
+}
+
+/// Decodes a stream of UTF-16 in pieces, which may end within a character.
+#[derive(Debug)]
+pub struct Utf16Stream {
+    decoder: Decoder,
+    lines: usize,
+}
+
+impl Utf16Stream {
+    /// A decoder for the stream that begins with `start`, if that is a byte order mark of UTF-16.
+    #[must_use]
+    pub fn starting_with(start: &[u8]) -> Option<Self> {
+        let (encoding, _) = Encoding::for_bom(start).filter(|(encoding, _)| *encoding != UTF_8)?;
+        Some(Self { decoder: encoding.new_decoder_with_bom_removal(), lines: 0 })
+    }
+
+    /// The characters that `piece` completes. The first piece has the mark, and an empty one ends the stream.
+    ///
+    /// # Errors
+    /// An unpaired surrogate, or an end within a character.
+    pub fn decode(&mut self, piece: &[u8]) -> Result<String, DecodeError> {
+        let mut text = String::with_capacity(self.decoder.max_utf8_buffer_length(piece.len()).unwrap_or(0));
+        let (_, _, is_malformed) = self.decoder.decode_to_string(piece, &mut text, piece.is_empty());
+        if is_malformed {
+            return Err(DecodeError::new(self.decoder.encoding(), &text, self.lines));
+        }
+        self.lines += text.matches('\n').count();
+        Ok(text)
+    }
 }
 
 /// Makes text safe for one line of a terminal. Control characters, line separators and bidirectional overrides become
@@ -147,10 +127,9 @@ mod tests {
         for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
             assert_eq!(decode(bytes).as_deref(), Ok(text));
         }
-        assert_eq!(decode(&little[2..]), Err(DecodeError::Utf16WithoutBom));
-        assert_eq!(decode(&little[..5]), Err(DecodeError::InvalidUtf16));
-        assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(DecodeError::Utf32));
-        assert_eq!(decode(b"a\nb\xf6"), Err(DecodeError::InvalidUtf8 { line: 2 }));
+        let error = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
+        assert_eq!(error(&little[..5]), "line 1 is not valid UTF-16LE; save the text as UTF-8");
+        assert_eq!(error(b"a\nb\xf6"), "line 2 is not valid UTF-8; save the text as UTF-8");
     }
 
     #[test]

@@ -11,14 +11,10 @@ use crate::text;
 /// The longest array in a response.
 const MAX_LIST_BYTES: usize = 32 << 20;
 
-/// Parses the body of a request. Editors on Windows begin a file with a byte order mark.
-pub(super) fn parse(text: &[u8]) -> Result<Json> {
-    if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
-        return Err(ApiError::bad_request("the request body is UTF-16: save the file as UTF-8"));
-    }
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let text = std::str::from_utf8(text)
-        .map_err(|error| ApiError::bad_request(format!("the request body is not UTF-8: {error}")))?;
+/// Parses the body of a request.
+pub(super) fn parse(body: &[u8]) -> Result<Json> {
+    let text = &tidemill_types::text::decode(body)
+        .map_err(|error| ApiError::bad_request(format!("the request body is not text: {error}")))?;
     let document: Json = serde_json::from_str(text)
         .map_err(|error| ApiError::bad_request(format!("the request body is not JSON: {error}")))?;
     // The parser keeps only the last list, so the entries of the others would be lost without a report.
@@ -164,11 +160,11 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_utf_8_and_has_each_list_once() {
+    fn a_file_is_text_and_has_each_list_once() {
         let read = |text: &[u8]| parse(text).map_err(|error| error.reason);
         assert_eq!(read(b"\xef\xbb\xbf{\"a\": [1]}"), Ok(json!({ "a": [1] })));
-        assert!(read(b"\xff\xfe{\0}\0").unwrap_err().contains("is UTF-16"));
-        assert!(read(b"{\"a\": \"\xe9\"}").unwrap_err().contains("is not UTF-8"));
+        assert_eq!(read(b"\xff\xfe{\0}\0"), Ok(json!({})));
+        assert!(read(b"{\"a\": \"\xe9\"}").unwrap_err().contains("is not valid UTF-8"));
         assert_eq!(
             read(br#"{"queues": [1], "queues": [2]}"#).unwrap_err(),
             r#"the file repeats "queues": merge the lists into one"#

@@ -47,9 +47,10 @@ pub(super) fn administrator(
 fn read_token(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     File::open(path).and_then(|file| file.take(4_096).read_to_end(&mut bytes)).map_err(|e| e.to_string())?;
-    let token = bytes.strip_prefix(tidemill_types::text::UTF8_BOM).unwrap_or(&bytes).trim_ascii();
-    if TOKEN_BYTES.contains(&token.len()) && token.iter().all(|b| b.is_ascii_graphic() && *b != b'.') {
-        return Ok(String::from_utf8_lossy(token).into_owned());
+    let text = tidemill_types::text::decode(&bytes).map_err(|e| e.to_string())?;
+    let token = text.trim_ascii();
+    if TOKEN_BYTES.contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic() && b != b'.') {
+        return Ok(token.to_owned());
     }
     let (min, max) = TOKEN_BYTES.into_inner();
     Err(format!("expected one random token of {min} to {max} ASCII characters, without spaces or dots"))

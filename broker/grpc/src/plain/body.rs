@@ -64,14 +64,14 @@ pub(super) async fn encode_json(
 ) -> Result<Vec<u8>, RequestError> {
     let api = Api::get()?;
     let (bytes, charge) = read(memory, body).await?;
-    let parsed = if charge.is_some() { Some(reserve_parsed(memory, &bytes).await?) } else { None };
-    convert(bytes.len(), move || {
+    let not_text = |error| format!("invalid request body: expected JSON in UTF-8: {error}");
+    let text = tidemill_types::text::decode(&bytes)
+        .map_err(|error| RequestError::new(ErrorCode::InvalidArgument, not_text(error)))?;
+    drop(bytes);
+    let parsed = if charge.is_some() { Some(reserve_parsed(memory, text.as_bytes()).await?) } else { None };
+    convert(text.len(), move || {
         let _charges = (charge, parsed);
-        let not_text = |error| format!("invalid request body: expected JSON in UTF-8: {error}");
-        let text = str::from_utf8(&bytes)
-            .map_err(|error| RequestError::new(ErrorCode::InvalidArgument, not_text(error)))?;
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        api.mapping.encode(&method.request, if text.is_empty() { "{}" } else { text }).map_err(malformed)
+        api.mapping.encode(&method.request, if text.is_empty() { "{}" } else { &text }).map_err(malformed)
     })
     .await?
 }

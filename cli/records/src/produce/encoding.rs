@@ -3,119 +3,103 @@
 use std::io::{self, Read};
 
 use tidemill_cli_common::output;
-use tidemill_types::text::{DecodeError, UTF8_BOM, WideEncoding, looks_like_utf16};
+use tidemill_types::text::{DecodeError, Utf16Stream, without_mark};
 
 /// Bytes requested from the input at once.
 const CHUNK_BYTES: usize = 64 << 10;
 /// Length of the longest byte order mark.
-const BOM_BYTES: usize = 4;
+const BOM_BYTES: usize = 3;
 
 /// Removes a byte order mark from the start of a line and a carriage return from its end. Concatenated files have
 /// marks on later lines too.
 pub(crate) fn trim(line: &[u8]) -> &[u8] {
-    let line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
+    let line = without_mark(line);
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
 /// Converts input that starts with a UTF-16 byte order mark to UTF-8, and passes any other input through.
 pub(crate) struct Utf8Reader<R> {
     input: R,
-    started: bool,
     warn: bool,
-    encoding: Option<WideEncoding>,
-    /// Input that is not yet a complete character.
-    partial: Vec<u8>,
+    state: State,
     ready: io::Cursor<Vec<u8>>,
+}
+
+enum State {
+    Start,
+    Bytes,
+    Utf16(Utf16Stream),
+    /// A terminal reports the end of its input only once.
+    Ended,
 }
 
 impl<R: Read> Utf8Reader<R> {
     pub(crate) fn new(input: R) -> Self {
-        let (partial, ready) = (Vec::new(), io::Cursor::default());
-        Self { input, started: false, warn: true, encoding: None, partial, ready }
+        Self { input, warn: true, state: State::Start, ready: io::Cursor::default() }
     }
 
-    /// Whether to warn of input that looks like text in a form that is not converted.
+    /// Whether to warn of lines that end with a carriage return alone.
     pub(super) fn warn(self, warn: bool) -> Self {
         Self { warn, ..self }
     }
 
-    /// Appends one read to `partial`; false at the end of the input.
-    fn fill(&mut self) -> io::Result<bool> {
-        let mut chunk = vec![0; CHUNK_BYTES];
-        let read = self.input.read(&mut chunk)?;
-        self.partial.extend_from_slice(&chunk[..read]);
-        Ok(read > 0)
-    }
-
-    fn start(&mut self) -> io::Result<()> {
+    fn start(&mut self) -> io::Result<Vec<u8>> {
+        let (mut start, mut has_ended) = (Vec::new(), false);
         // A short typed line must not wait for more input.
-        while self.partial.len() < BOM_BYTES && !self.partial.contains(&b'\n') && self.fill()? {}
-        self.started = true;
-        self.encoding = WideEncoding::from_bom(&self.partial);
-        if let Some(encoding) = self.encoding {
-            self.partial.drain(..2);
-            return self.decode(encoding);
+        while start.len() < BOM_BYTES && !start.contains(&b'\n') && !has_ended {
+            let piece = read_piece(&mut self.input)?;
+            has_ended = piece.is_empty();
+            start.extend(piece);
         }
-        if let Some(problem) = suspicious(&self.partial).filter(|_| self.warn) {
-            output::note(&format!("warning: {problem}, or use --raw if the bytes are intended"));
+        if let Some(mut stream) = Utf16Stream::starting_with(&start) {
+            let text = stream.decode(&start).map_err(invalid)?;
+            self.state = State::Utf16(stream);
+            return Ok(text.into_bytes());
         }
-        let skip = if self.partial.starts_with(UTF8_BOM) { UTF8_BOM.len() } else { 0 };
-        self.ready = io::Cursor::new(self.partial.split_off(skip));
-        Ok(())
-    }
-
-    /// Converts the complete characters of `partial`.
-    fn decode(&mut self, encoding: WideEncoding) -> io::Result<()> {
-        let even = self.partial.len() & !1;
-        let high_byte = even.checked_sub(if encoding == WideEncoding::Utf16Be { 2 } else { 1 });
-        let splits_pair = high_byte.is_some_and(|at| (0xd8..=0xdb).contains(&self.partial[at]));
-        let complete = if splits_pair { even - 2 } else { even };
-        let text = encoding.decode(&self.partial[..complete]).map_err(invalid)?;
-        self.partial.drain(..complete);
-        self.ready = io::Cursor::new(text.into_bytes());
-        Ok(())
+        if self.warn && has_only_cr(&start) {
+            output::note(
+                "warning: lines seem to end with CR alone, which does not separate records; save the text with LF, or use \
+                 --raw if the bytes are intended",
+            );
+        }
+        self.state = if has_ended { State::Ended } else { State::Bytes };
+        Ok(without_mark(&start).to_vec())
     }
 }
 
 impl<R: Read> Read for Utf8Reader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if !self.started {
-            self.start()?;
-            // End of input on a terminal is reported only once.
-            if self.encoding.is_none() && self.ready.get_ref().is_empty() {
-                return Ok(0);
-            }
-        }
         loop {
-            match (self.ready.read(buffer)?, self.encoding) {
-                (0, None) => return self.input.read(buffer),
-                (0, Some(encoding)) => {
-                    if !self.fill()? {
-                        return if self.partial.is_empty() {
-                            Ok(0)
-                        } else {
-                            Err(invalid(DecodeError::InvalidUtf16))
-                        };
+            let read = self.ready.read(buffer)?;
+            let next = match &mut self.state {
+                _ if read > 0 || buffer.is_empty() => return Ok(read),
+                State::Ended => return Ok(0),
+                State::Bytes => return self.input.read(buffer),
+                State::Start => self.start()?,
+                State::Utf16(stream) => {
+                    let piece = read_piece(&mut self.input)?;
+                    let text = stream.decode(&piece);
+                    if piece.is_empty() {
+                        self.state = State::Ended;
                     }
-                    self.decode(encoding)?;
+                    text.map_err(invalid)?.into_bytes()
                 }
-                (read, _) => return Ok(read),
-            }
+            };
+            self.ready = io::Cursor::new(next);
         }
     }
 }
 
-/// Text forms that cannot be told from binary data, and so are stored unchanged.
-fn suspicious(start: &[u8]) -> Option<String> {
-    let only_cr = !start.contains(&b'\n') && start.trim_ascii_end().contains(&b'\r');
-    if looks_like_utf16(start) {
-        Some(DecodeError::Utf16WithoutBom.to_string())
-    } else {
-        only_cr.then(|| {
-            "lines seem to end with CR alone, which does not separate records; save the text with LF"
-                .to_owned()
-        })
-    }
+/// The bytes of one read, which are none at the end of the input.
+fn read_piece(input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut piece = vec![0; CHUNK_BYTES];
+    let read = input.read(&mut piece)?;
+    piece.truncate(read);
+    Ok(piece)
+}
+
+fn has_only_cr(start: &[u8]) -> bool {
+    !start.contains(&b'\n') && start.trim_ascii_end().contains(&b'\r')
 }
 
 fn invalid(error: DecodeError) -> io::Error {
@@ -148,18 +132,13 @@ mod tests {
     #[test]
     fn broken_utf16_is_an_error_and_other_bytes_pass() {
         for (bytes, cause) in [
-            (&b"\xff\xfea\0b"[..], "UTF-16"),
-            (b"\xff\xfe\x00\xdca\0", "UTF-16"),
-            (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
+            (&b"\xff\xfea\0\n\0b"[..], "line 2 is not valid UTF-16"),
+            (b"\xff\xfe\x00\xdca\0", "line 1 is not valid UTF-16"),
         ] {
             let error = read(bytes, 0).unwrap_err().to_string();
             assert!(error.contains(cause) && error.contains("--raw"), "{error}");
         }
         assert_eq!(read(b"\xff\x00\x01", 1).unwrap(), b"\xff\x00\x01");
-        assert!(
-            suspicious(b"a\0b\0").is_some()
-                && suspicious(b"a\rb\r").is_some()
-                && suspicious(b"a\r\nb").is_none()
-        );
+        assert!(has_only_cr(b"a\rb\r") && !has_only_cr(b"a\r\nb"));
     }
 }

@@ -144,7 +144,7 @@ pub fn run(global: &Global, mut args: ProduceArgs) -> Result<(), CliError> {
     output::warn(joined_pairs("--header", &args.headers));
     args.raw |= args.whole_file && !args.encode.encode;
     let input = args.open()?;
-    // A carriage return or NUL that separates records is no sign of a wrong encoding.
+    // With these separators, a carriage return is no sign of wrong line ends.
     let warn = !args.delimiter.as_ref().is_some_and(|delimiter| delimiter.contains(['\r', '\0']));
     let input = if args.raw { input } else { Box::new(encoding::Utf8Reader::new(input).warn(warn)) };
     connect::run_reporting(global, |client, signals| produce(global, args, client, signals, input))

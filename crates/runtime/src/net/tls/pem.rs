@@ -6,7 +6,7 @@ use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
-use tidemill_types::text::UTF8_BOM;
+use tidemill_types::text::without_mark;
 
 use crate::reload::Reloading;
 
@@ -52,7 +52,7 @@ impl Pem {
         if bytes.len() as u64 > MAX_BYTES {
             return Err(TlsError(format!("{self:?} is too large: expected at most {MAX_BYTES} bytes")));
         }
-        let bytes = bytes.strip_prefix(UTF8_BOM).unwrap_or(&bytes).to_vec();
+        let bytes = without_mark(&bytes).to_vec();
         Ok(Contents { source: self.clone(), bytes })
     }
 }
