@@ -88,7 +88,7 @@ impl Attributes {
             digest.update([if attribute.is_binary() { 2_u8 } else { 1 }]);
             add(&mut digest, &attribute.value);
         }
-        (!self.0.is_empty()).then(|| hex(&digest.finalize()))
+        (!self.0.is_empty()).then(|| hex::encode(digest.finalize()))
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -197,12 +197,7 @@ fn is_number(text: &str) -> bool {
 
 /// The digest of a message body.
 pub(crate) fn md5(bytes: &[u8]) -> String {
-    hex(&Md5::digest(bytes))
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    hex::encode(Md5::digest(bytes))
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
 
 fn derive_salted(token: &str, salt: &[u8]) -> Result<StoredCredential, AuthError> {
     Ok(StoredCredential {
-        id: random::<8>()?.iter().map(|byte| format!("{byte:02x}")).collect(),
+        id: hex::encode(random::<8>()?),
         digest: Secret(digest(token)),
         scram: Secret(scram_keys(ScramHash::Sha512, SCRAM_ITERATIONS, token, salt)),
         sqs_secret_key: sqs_secret_key(token),

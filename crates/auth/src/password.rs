@@ -60,9 +60,7 @@ pub fn id(credentials: &UserCredentials) -> Option<String> {
         Some(imported) => imported.scram_salt.repeat(ScramHash::ALL.len()),
         None => credentials.chosen().flat_map(|(_, keys)| &keys.salt).copied().collect(),
     };
-    (!salts.is_empty()).then(|| {
-        credential::mac(&salts, b"password id")[..8].iter().map(|byte| format!("{byte:02x}")).collect()
-    })
+    (!salts.is_empty()).then(|| hex::encode(&credential::mac(&salts, b"password id")[..8]))
 }
 
 /// A fast hash of the arguments of [`verify`], under which its result can be kept in memory. Never store it.

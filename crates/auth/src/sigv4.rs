@@ -191,7 +191,7 @@ impl<'a> Signature<'a> {
         let params = v4::SigningParams::builder().identity(&identity).region(self.region).name(self.service);
         let params = params.time(self.time).settings(settings).build().ok()?.into();
         let hash = digest::digest(&digest::SHA256, body);
-        let body = SignableBody::Precomputed(hash.as_ref().iter().map(|b| format!("{b:02x}")).collect());
+        let body = SignableBody::Precomputed(hex::encode(hash));
         let request =
             SignableRequest::new(self.method, self.target, self.headers.iter().copied(), body).ok()?;
         Some(sign(request, &params).ok()?.into_parts().1)

@@ -7,5 +7,5 @@ use sha2::{Digest, Sha256};
 #[must_use]
 pub fn short(value: &Value) -> String {
     let digest = Sha256::digest(value.to_string().as_bytes());
-    digest.iter().take(6).map(|b| format!("{b:02x}")).collect()
+    hex::encode(&digest[..6])
 }

@@ -28,7 +28,7 @@ pub(crate) fn binding_arguments(arguments: &Table) -> Settings {
         let scalar = text::encode(value).filter(|_| !matches!(value, Value::Array(_) | Value::Table(_)));
         let (type_name, text) = match scalar.and_then(|bytes| String::from_utf8(bytes.into()).ok()) {
             Some(text) => (text::type_of(value), text),
-            None => (Some(ENCODED), hexadecimal(&value.encode())),
+            None => (Some(ENCODED), hex::encode(value.encode())),
         };
         stored.set(&format!("{TYPE}{name}"), type_name.map(str::to_owned));
         stored.set(&text::stored_name(name), Some(text));
@@ -41,7 +41,7 @@ pub(crate) fn binding_table(stored: &Settings) -> Table {
     let entry = |(key, text): (&str, &str)| {
         let name = text::client_name(key)?;
         let value = match stored.get(&format!("{TYPE}{name}")) {
-            Some(ENCODED) => Value::decode(&from_hexadecimal(text)?).ok()?,
+            Some(ENCODED) => Value::decode(&hex::decode(text).ok()?).ok()?,
             type_name => text::decode(type_name.map(str::as_bytes), Some(&Bytes::from(text.to_owned()))),
         };
         Some((name.to_owned(), value))
@@ -64,15 +64,6 @@ pub(crate) fn header_filter(arguments: &Table) -> Result<HeaderFilter, Exception
     let conditions =
         sorted(arguments).into_iter().filter(|(name, _)| is_condition(name)).map(condition).collect();
     Ok(HeaderFilter { any: mode.starts_with("any"), conditions })
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
-}
-
-fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
-    text.as_bytes().chunks(2).map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub(super) fn digest(source_topic: Uuid, ends: impl Iterator<Item = Offset>) -> 
     for end in ends {
         hash.update(end.0.to_be_bytes());
     }
-    hash.finalize().iter().take(16).map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+    hex::encode(&hash.finalize()[..16])
 }
 
 /// The ends of a topic if none of them can move, or else what is in the way.

@@ -35,17 +35,14 @@ impl Receipts {
     pub(super) fn encode(&self, receipt: &Receipt) -> String {
         let mut bytes = postcard::serialize_with_flavor(receipt, vec![VERSION]).unwrap_or_default();
         bytes.extend(self.check(&bytes));
-        hex(&bytes)
+        hex::encode(bytes)
     }
 
     pub(super) fn decode(&self, text: &str) -> Option<Receipt> {
-        let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
         if text.len() > MAX_CHARS {
             return None;
         }
-        let digit = |c: u8| u8::try_from(char::from(c).to_digit(16)?).ok();
-        let bytes: Vec<u8> =
-            pairs.iter().map(|[a, b]| Some(digit(*a)? << 4 | digit(*b)?)).collect::<Option<_>>()?;
+        let bytes = hex::decode(text).ok()?;
         let (fields, check) = bytes.split_last_chunk::<CHECK_BYTES>()?;
         match fields.split_first() {
             Some((&VERSION, rest)) if *check == self.check(fields) => postcard::from_bytes(rest).ok(),
@@ -59,10 +56,7 @@ pub(super) fn binding(principal: &Principal, queue: &GroupName, receipt: &str) -
     if !principal.is_user() {
         return String::new();
     }
-    principal
-        .binding(&format!("receipt of {queue}"), receipt.as_bytes())
-        .map(|bytes| hex(&bytes))
-        .unwrap_or_default()
+    principal.binding(&format!("receipt of {queue}"), receipt.as_bytes()).map(hex::encode).unwrap_or_default()
 }
 
 /// The receipt without its [`binding`], unless another user received it.
@@ -73,11 +67,6 @@ pub(super) fn unbound<'a>(principal: &Principal, queue: &GroupName, text: &'a st
     let (receipt, found) = text.split_at_checked(text.len().checked_sub(2 * BINDING_BYTES)?)?;
     tidemill_auth::credential::equal(binding(principal, queue, receipt).as_bytes(), found.as_bytes())
         .then_some(receipt)
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|b| [b >> 4, b & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 #[cfg(test)]

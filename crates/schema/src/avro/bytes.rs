@@ -2,7 +2,7 @@
 
 use super::model::{Decimal, Type};
 use crate::json::number::Exact;
-use crate::json::tokens::{Json, Kind, append};
+use crate::json::tokens::{Json, Kind};
 
 /// The size of a decimal that is converted, which takes quadratic time. Others are written in hexadecimal.
 const MAX_DECIMAL_BYTES: usize = 128;
@@ -10,9 +10,11 @@ const MAX_DIGITS: u64 = 300;
 
 pub(super) fn print(kind: &Type, bytes: &[u8]) -> String {
     match (kind, kind.decimal()) {
-        (_, Some(decimal)) => print_decimal(decimal, bytes).unwrap_or_else(|| format!("0x{}", to_hex(bytes))),
+        (_, Some(decimal)) => {
+            print_decimal(decimal, bytes).unwrap_or_else(|| format!("0x{}", hex::encode(bytes)))
+        }
         (Type::Fixed { is_uuid: true, .. }, _) => {
-            [0..4, 4..6, 6..8, 8..10, 10..16].map(|group| to_hex(&bytes[group])).join("-")
+            [0..4, 4..6, 6..8, 8..10, 10..16].map(|group| hex::encode(&bytes[group])).join("-")
         }
         _ => bytes.iter().copied().map(char::from).collect(),
     }
@@ -42,18 +44,8 @@ pub(super) fn expectation(kind: &Type) -> String {
     }
 }
 
-fn to_hex(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    bytes.iter().for_each(|byte| append(&mut text, format_args!("{byte:02x}")));
-    text
-}
-
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    text.as_bytes()
-        .chunks(2)
-        .map(|pair| (digit(&pair[0])? * 16 + digit(pair.get(1)?)?).try_into().ok())
-        .collect()
+    hex::decode(text).ok()
 }
 
 /// Negates a big-endian number in two's complement.

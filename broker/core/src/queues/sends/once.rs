@@ -26,7 +26,6 @@ use crate::{
         calls::wire::LastField,
         catalog::topics::FIFO_WINDOW_MS,
         headers::{self, header},
-        receipt::hex,
     },
 };
 
@@ -36,7 +35,7 @@ pub(crate) fn check(deduplication: &Deduplication) -> Result<(), RequestError> {
 
 /// The given deduplication ID, or else the hash of the body.
 pub(crate) fn id_of(record: &Record, given: Option<String>) -> String {
-    given.unwrap_or_else(|| hex(&Sha256::digest(record.value.as_deref().unwrap_or_default())))
+    given.unwrap_or_else(|| hex::encode(Sha256::digest(record.value.as_deref().unwrap_or_default())))
 }
 
 /// What a FIFO topic compares. Its journal stores it.

@@ -26,7 +26,6 @@ use crate::{
             wire::{self, FromClient, LastField},
         },
         catalog::topics::FIFO_WINDOW_MS,
-        receipt::hex,
     },
     routing::{Scoped, leaves_doubt, with_retry_deadline},
 };
@@ -128,7 +127,7 @@ impl Sends {
                     Repeat::Nothing => dedup_key(1, unique.as_bytes(), &index),
                     Repeat::Key(key) => dedup_key(2, &[&fingerprint[..], key.as_bytes()].concat(), &index),
                     Repeat::Sequence(s) => {
-                        let request = format!("{} {} {}", s.producer, s.sequence, hex(fingerprint));
+                        let request = format!("{} {} {}", s.producer, s.sequence, hex::encode(fingerprint));
                         dedup_key(1, request.as_bytes(), &index)
                     }
                 })

@@ -26,7 +26,6 @@ use crate::{
         calls::wire::FromClient,
         catalog::{definition::Definition, grants::authorize_sender},
         headers::{self, header},
-        receipt::hex,
         records::{encoded_size, signed},
     },
     routing::with_retry_deadline,
@@ -112,7 +111,7 @@ fn record(
     if marks_messages(queue) {
         all.push(header(headers::SENT_TO, &queue.options.id));
     }
-    let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex(&Sha256::digest(&body))));
+    let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex::encode(Sha256::digest(&body))));
     if let Some(id) = &id {
         check_id(&field("dedup_id"), id)?;
         all.extend([header(headers::DEDUP_ID, id), queue_key(&queue.options, key.as_deref(), id.as_bytes())]);

@@ -35,8 +35,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     if let (Some(keyword), true, Ok(text)) = (keyword, is_text, str::from_utf8(value.data)) {
         return Some(format!("{keyword}={}", escaped(text)));
     }
-    let digits: Vec<_> = value.to_der_vec().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
-    Some(format!("{}=#{}", keyword.unwrap_or(&oid), digits.concat()))
+    let digits = hex::encode(value.to_der_vec().ok()?);
+    Some(format!("{}=#{digits}", keyword.unwrap_or(&oid)))
 }
 
 fn escaped(value: &str) -> String {
