@@ -29,24 +29,9 @@ pub struct NameSet {
 }
 
 fn matches(pattern: &str, name: &str) -> bool {
-    let (pattern, name) = (pattern.as_bytes(), name.as_bytes());
-    let (mut in_pattern, mut in_name, mut retry) = (0, 0, None);
-    while let Some(byte) = name.get(in_name) {
-        match (&pattern[in_pattern..], retry) {
-            ([b'*'], _) => return true,
-            ([b'*', ..], _) => {
-                in_pattern += 1;
-                retry = Some((in_pattern - 1, in_name + 1));
-            }
-            ([next, ..], _) if next == byte || *next == b'?' => {
-                in_pattern += 1;
-                in_name += 1;
-            }
-            (_, Some(positions)) => (in_pattern, in_name) = positions,
-            (_, None) => return false,
-        }
-    }
-    pattern[in_pattern..].iter().all(|byte| *byte == b'*')
+    // Only an escape can make a pattern invalid.
+    let pattern = wildcard::WildcardBuilder::new(pattern.as_bytes()).without_escape().build();
+    pattern.is_ok_and(|pattern| pattern.is_match(name.as_bytes()))
 }
 
 /// If a stored name may be sanitised, the text with which the declared name surely starts.
