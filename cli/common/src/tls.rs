@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_runtime::net::tls::{Mode, RoleTls, ServerTls, TlsError};
-use tidemill_types::{role::DEFAULT_TRUST_DOMAIN, text};
+use tidemill_types::{role::DEFAULT_TRUST_DOMAIN, text::without_mark};
 
 use crate::error::CliError;
 
@@ -68,8 +68,7 @@ impl RoleCertificate {
         let (file, name) = (dir.join("tls.crt"), format!("{role}.{}", self.tls_domain));
         let refuse = |why: String| CliError::usage("TLS", format!("cannot use {file:?}: {why}"));
         let pem = std::fs::read(&file).map_err(|e| refuse(e.to_string()))?;
-        let pem = text::decode(&pem).map_err(|e| refuse(e.to_string()))?;
-        if tidemill_certs::dns_names(&pem).map_err(|e| refuse(e.to_string()))?.contains(&name) {
+        if tidemill_certs::dns_names(without_mark(&pem)).map_err(|e| refuse(e.to_string()))?.contains(&name) {
             return Ok(());
         }
         Err(refuse(format!("it belongs to another role; expected the DNS name {name}")))

@@ -123,7 +123,7 @@ pub fn expiry(pem: &str) -> Result<SystemTime, CertError> {
 ///
 /// # Errors
 /// The text is not a PEM certificate.
-pub fn dns_names(pem: &str) -> Result<Vec<String>, CertError> {
+pub fn dns_names(pem: &[u8]) -> Result<Vec<String>, CertError> {
     read(pem, |certificate| {
         let extension = certificate.subject_alternative_name().ok().flatten();
         let names = extension.iter().flat_map(|extension| &extension.value.general_names);
@@ -135,9 +135,9 @@ pub fn dns_names(pem: &str) -> Result<Vec<String>, CertError> {
     })
 }
 
-fn read<T>(pem: &str, part: impl FnOnce(&X509Certificate<'_>) -> T) -> Result<T, CertError> {
+fn read<T>(pem: impl AsRef<[u8]>, part: impl FnOnce(&X509Certificate<'_>) -> T) -> Result<T, CertError> {
     let invalid = |why: String| CertError(format!("not a PEM certificate: {why}"));
-    let (_, block) = x509_parser::pem::parse_x509_pem(pem.as_bytes()).map_err(|e| invalid(e.to_string()))?;
+    let (_, block) = x509_parser::pem::parse_x509_pem(pem.as_ref()).map_err(|e| invalid(e.to_string()))?;
     let certificate = block.parse_x509().map_err(|e| invalid(e.to_string()))?;
     Ok(part(&certificate))
 }
@@ -152,7 +152,7 @@ mod tests {
         let ca = Authority::generate("test", expires).unwrap();
         let issued = ca.issue_role(&[Role::Broker], "d", &["127.0.0.1".to_owned()], expires).unwrap();
         assert_eq!(expiry(&issued.certificate).unwrap(), expires);
-        assert_eq!(dns_names(&issued.certificate).unwrap(), ["broker.d"]);
+        assert_eq!(dns_names(issued.certificate.as_bytes()).unwrap(), ["broker.d"]);
         assert!(expiry("text").is_err());
         assert!(!format!("{issued:?}").contains("PRIVATE KEY"));
     }
