@@ -3,7 +3,7 @@
 /// A layer. The order of the variants is the order of the layers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Layer {
-    /// 0: words. No runtime, no transport, no I/O.
+    /// 0: words, and wrappers that need no other crate of ours. No runtime, no transport.
     Words,
     /// 1: what everything stands on.
     Base,
@@ -57,7 +57,7 @@ impl Layer {
     /// 0005). What stays apart is `meta`, which alone knows how they are replicated.
     pub(super) fn of(package: &str) -> Option<Self> {
         Some(match package {
-            "tidemill-types" | "tidemill-pattern" | "base2histogram" => Self::Words,
+            "tidemill-types" | "tidemill-pattern" | "tidemill-aio" | "base2histogram" => Self::Words,
             "tidemill-runtime"
             | "tidemill-proto"
             | "tidemill-record"

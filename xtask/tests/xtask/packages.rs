@@ -11,8 +11,14 @@ use flate2::read::GzDecoder;
 
 use crate::generated::root;
 
-const PACKAGES: [&str; 5] =
-    ["tidemill-types", "tidemill-proto", "tidemill-record", "tidemill-runtime", "tidemill-client"];
+const PACKAGES: [&str; 6] = [
+    "tidemill-aio",
+    "tidemill-types",
+    "tidemill-proto",
+    "tidemill-record",
+    "tidemill-runtime",
+    "tidemill-client",
+];
 
 /// The files of a package, by their paths in it.
 fn unpack(target: &Path, package: &str) -> Result<BTreeMap<PathBuf, String>> {
