@@ -16,8 +16,10 @@ use crate::{
     window::{Window, bounds},
 };
 
-/// Pieces of this mean size are worth a wait for the disk each; smaller ones share pages with entries that others will ask for.
-const BULK_FROM: u64 = 64 << 10;
+/// This many bytes are worth a wait for the disk.
+const MIN_BULK: u64 = 64 << 10;
+/// Waves below this mean size share too many of their pages with entries that others will ask for.
+const MIN_BULK_WAVE: u64 = 8 << 10;
 /// A shorter gap is read with the entries around it, because copying it costs less than another system call.
 const MAX_COPIED_GAP: u64 = 8 << 10;
 
@@ -131,16 +133,13 @@ fn advise(plan: &Plan) {
     }
 }
 
-/// Reads all waves past the page cache, if they are large.
+/// Reads all waves past the page cache, with one request for each segment, if they are large enough.
 fn read_bulk(plan: &Plan) -> Option<Vec<Bytes>> {
     let waves: Vec<&Wave> = plan.waves().collect();
-    // The gaps of a sparse wave hold entries that other readers will want from the page cache.
-    let is_sparse = |wave: &&Wave| {
-        2 * plan.stretches_of(wave).iter().map(|s| u64::from(s.len)).sum::<u64>() < wave.end - wave.start
-    };
-    if waves.iter().any(is_sparse)
-        || waves.iter().map(|w| w.end - w.start).sum::<u64>() < BULK_FROM * waves.len().max(1) as u64
-    {
+    let covered: u64 = waves.iter().map(|wave| wave.end - wave.start).sum();
+    let wanted: u64 = plan.stretches.iter().map(|stretch| u64::from(stretch.len)).sum();
+    // The gaps of sparse waves hold entries that other readers will want from the page cache.
+    if 2 * wanted < covered || covered < MIN_BULK.max(MIN_BULK_WAVE * waves.len() as u64) {
         return None;
     }
     let mut read = Vec::with_capacity(waves.len());

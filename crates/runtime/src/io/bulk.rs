@@ -1,7 +1,10 @@
-//! Reads of large pieces past the page cache, into huge pages that are lent to the caller (docs/data-path.md).
+//! Reads of many bytes past the page cache, into huge pages that are lent to the caller (docs/data-path.md).
 //!
 //! Through the cache each byte needs a fresh page, a cleared buffer and a copy, which costs more than a fast disk takes to bring it again.
 //! For a slow disk the cache and its read-ahead are worth that, so a file that is slow to read goes back to them.
+//!
+//! The pieces of a call are submitted together. Where the system cannot do that, large pieces are read in turn, and scattered ones
+//! are left to the cache, because a wakeup for each would cost as much as the cache does.
 
 use std::{
     collections::VecDeque,
@@ -17,6 +20,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_aio::{Context, Read};
 
 use super::{
     BLOCK,
@@ -26,8 +30,17 @@ use super::{
 
 /// 500 MB/s for a single read: local flash is well above, a volume behind a network below.
 const NANOS_PER_BYTE: u64 = 2;
-/// Calls in a row without one fast piece after which a file is left to the cache. Single ones only waited for a sync or a processor.
+/// What each piece after the first may add to a fast call. That is 8,000 reads a second, which an ordinary network volume does not reach.
+const TIME_PER_PIECE: Duration = Duration::from_micros(125);
+/// Slow calls in a row after which a file is left to the cache. Single ones only waited for a sync or a processor.
 const SLOW_CALLS: u32 = 32;
+/// A call for scattered pieces counts as up to this many slow ones, so that a very slow disk gets few of them.
+const MAX_SLOWNESS: u32 = 4;
+/// Pieces below this mean size are scattered. Larger ones are worth a wait for the disk each.
+const LARGE_PIECE: u64 = 64 << 10;
+
+/// The contexts that no call uses. Only a call that holds a page takes one, so there are never more of them than pages.
+static CONTEXTS: Mutex<Vec<Context>> = Mutex::new(Vec::new());
 
 static PAGES: LazyLock<Pool> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -90,6 +103,8 @@ impl Drop for Lent {
 #[derive(Debug, Default)]
 pub(super) struct Bulk {
     slow_in_a_row: AtomicU32,
+    /// The same for scattered pieces. A volume can be fast for large reads and still allow few reads a second.
+    slow_scattered_in_a_row: AtomicU32,
     /// Lives while it is in [`OPEN`].
     direct: Mutex<Weak<fs::File>>,
 }
@@ -106,18 +121,45 @@ impl Drop for Bulk {
 impl Bulk {
     /// See [`super::File::read_bulk`].
     pub(super) fn read(&self, file: &fs::File, pieces: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        self.read_with(file, pieces, take_context)
+    }
+
+    fn read_with(
+        &self,
+        file: &fs::File,
+        pieces: &[Range<u64>],
+        take_context: fn() -> Option<Context>,
+    ) -> Option<Vec<Bytes>> {
         let len: u64 = pieces.iter().map(blocks).map(|b| b.end - b.start).sum();
-        if len > HUGE as u64 || self.slow_in_a_row.load(Ordering::Relaxed) >= SLOW_CALLS {
+        let is_scattered = pieces.len() > 1 && len < LARGE_PIECE * pieces.len() as u64;
+        let (slow_in_a_row, max_slowness) = if is_scattered {
+            (&self.slow_scattered_in_a_row, MAX_SLOWNESS)
+        } else {
+            (&self.slow_in_a_row, 1)
+        };
+        if len > HUGE as u64 || slow_in_a_row.load(Ordering::Relaxed) >= SLOW_CALLS {
             return None;
         }
+        let Some(direct) = self.direct(file) else {
+            slow_in_a_row.fetch_add(1, Ordering::Relaxed);
+            return None;
+        };
         let page = PAGES.lend()?;
-        let read = self.direct(file).and_then(|direct| fill(page, &direct, pieces));
-        if matches!(read, Some((_, true))) {
-            self.slow_in_a_row.store(0, Ordering::Relaxed);
-        } else {
-            self.slow_in_a_row.fetch_add(1, Ordering::Relaxed);
+        let mut context = if pieces.len() > 1 { take_context() } else { None };
+        if is_scattered && context.is_none() {
+            return None;
         }
-        read.map(|(pieces, _)| pieces)
+        let begin = Instant::now();
+        let read = fill(page, &direct, pieces, context.as_mut());
+        let elapsed = begin.elapsed();
+        CONTEXTS.lock().extend(context);
+        let slow_calls = if read.is_some() { slowness(elapsed, len, pieces.len()) } else { 1 };
+        if slow_calls == 0 {
+            slow_in_a_row.store(0, Ordering::Relaxed);
+        } else {
+            slow_in_a_row.fetch_add(slow_calls.min(max_slowness), Ordering::Relaxed);
+        }
+        read
     }
 
     fn direct(&self, file: &fs::File) -> Option<Arc<fs::File>> {
@@ -137,23 +179,44 @@ fn blocks(piece: &Range<u64>) -> Range<u64> {
     piece.start / BLOCK * BLOCK..piece.end.next_multiple_of(BLOCK)
 }
 
-/// The pieces, and whether one of them came fast.
-fn fill(mut page: Lent, direct: &fs::File, pieces: &[Range<u64>]) -> Option<(Vec<Bytes>, bool)> {
-    let room = page.0.as_mut()?.room(HUGE);
-    let (mut used, mut fast, mut places) = (0, false, Vec::with_capacity(pieces.len()));
+/// A refusal is not remembered, because other processes may give their contexts back.
+fn take_context() -> Option<Context> {
+    let idle = CONTEXTS.lock().pop();
+    idle.or_else(|| {
+        Context::new().inspect_err(|error| tracing::debug!(%error, "cannot submit reads together")).ok()
+    })
+}
+
+/// How many times a call has used up the time of a fast one, so 0 if it was fast.
+fn slowness(elapsed: Duration, bytes: u64, pieces: usize) -> u32 {
+    let further_pieces = pieces.saturating_sub(1) as u128;
+    let allowed = u128::from(bytes * NANOS_PER_BYTE) + further_pieces * TIME_PER_PIECE.as_nanos();
+    u32::try_from(elapsed.as_nanos() / allowed.max(1)).unwrap_or(u32::MAX)
+}
+
+/// Reads the pieces together if there is a context, and otherwise in turn.
+fn fill(
+    mut page: Lent,
+    direct: &fs::File,
+    pieces: &[Range<u64>],
+    context: Option<&mut Context>,
+) -> Option<Vec<Bytes>> {
+    let mut room = page.0.as_mut()?.room(HUGE);
+    let (mut reads, mut places) = (Vec::with_capacity(pieces.len()), Vec::with_capacity(pieces.len()));
     for piece in pieces {
         let Range { start, end } = blocks(piece);
-        let in_page = move |offset: u64| usize::try_from(offset - start).ok().map(|n| used + n);
-        let begin = Instant::now();
-        let read = direct.read_exact_at(room.get_mut(used..in_page(end)?)?, start);
-        read.inspect_err(|error| tracing::debug!(%error, "a direct read failed; using the page cache"))
-            .ok()?;
-        fast |= begin.elapsed() <= Duration::from_nanos((end - start) * NANOS_PER_BYTE);
-        places.push(in_page(piece.start)?..in_page(piece.end)?);
-        used = in_page(end)?;
+        let in_buffer = |offset: u64| usize::try_from(offset - start).ok();
+        let used = HUGE - room.len();
+        places.push(used + in_buffer(piece.start)?..used + in_buffer(piece.end)?);
+        reads.push(Read { offset: start, buffer: room.split_off_mut(..in_buffer(end)?)? });
     }
+    let read = match context {
+        Some(context) => context.read_exact(direct, &mut reads),
+        None => reads.iter_mut().try_for_each(|read| direct.read_exact_at(read.buffer, read.offset)),
+    };
+    read.inspect_err(|error| tracing::debug!(%error, "a direct read failed; using the page cache")).ok()?;
     let page = Bytes::from_owner(page);
-    Some((places.into_iter().map(|place| page.slice(place)).collect(), fast))
+    Some(places.into_iter().map(|place| page.slice(place)).collect())
 }
 
 #[cfg(test)]
@@ -172,13 +235,71 @@ mod tests {
     fn a_page_is_not_used_again_while_a_piece_of_it_is_held() {
         static ONE: Pool = Pool::new(1);
         let (file, bytes) = written();
-        let (mut read, _) =
-            fill(ONE.lend().unwrap(), &file, &[5..70_001, 70_001..81_920, 4_096..4_097]).unwrap();
+        let mut read =
+            fill(ONE.lend().unwrap(), &file, &[5..70_001, 70_001..81_920, 4_096..4_097], None).unwrap();
         assert!(read == [&bytes[5..70_001], &bytes[70_001..81_920], &bytes[4_096..4_097]]);
         read.truncate(1);
         assert!(ONE.lend().is_none());
         drop(read);
         assert!(ONE.lend().is_some());
+    }
+
+    /// Pieces of `len` bytes that are not aligned, with gaps of the same size.
+    #[cfg(target_os = "linux")]
+    fn spread(count: usize, len: usize, bytes: &[u8]) -> (Vec<Range<u64>>, Vec<Bytes>) {
+        let starts = (0..count).map(|index| 77 + 2 * index * len);
+        starts
+            .map(|start| (start as u64..(start + len) as u64, Bytes::copy_from_slice(&bytes[start..][..len])))
+            .unzip()
+    }
+
+    /// The `read` and `pread` calls of this thread so far. Submitted reads are not among them.
+    #[cfg(target_os = "linux")]
+    fn read_calls() -> u64 {
+        let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("syscr: ")).unwrap().parse().unwrap()
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn scattered_pieces_need_no_call_each() {
+        let (file, bytes) = written();
+        let (pieces, expected) = spread(100, 10_000, &bytes);
+        LazyLock::force(&PAGES);
+        let before = read_calls();
+        assert!(Bulk::default().read(&file, &pieces) == Some(expected));
+        let calls = read_calls() - before;
+        assert!(calls < 20, "{calls} calls, with those that read the counter");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn without_a_context_only_large_pieces_are_read_directly() {
+        let ((file, bytes), bulk) = (written(), Bulk::default());
+        let (scattered, small) = spread(64, 16_000, &bytes);
+        let (large, expected) = spread(4, 100_000, &bytes);
+        for _ in 0..SLOW_CALLS {
+            assert!(bulk.read_with(&file, &scattered, || None).is_none());
+        }
+        assert!(bulk.read_with(&file, &large, || None) == Some(expected));
+        assert!(bulk.read(&file, &scattered) == Some(small), "a context is available again");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_file_that_is_slow_for_scattered_pieces_still_reads_large_ones() {
+        let ((file, bytes), bulk) = (written(), Bulk::default());
+        bulk.slow_scattered_in_a_row.store(SLOW_CALLS, Ordering::Relaxed);
+        let (large, expected) = spread(4, 100_000, &bytes);
+        assert!(bulk.read(&file, &large) == Some(expected));
+        assert!(bulk.read(&file, &spread(64, 16_000, &bytes).0).is_none());
+    }
+
+    #[test]
+    fn a_volume_with_few_reads_a_second_is_slow() {
+        let at = |per_second: u32| slowness(Duration::from_secs(64) / per_second, 64 * 20_480, 64);
+        assert_eq!([30_000, 8_000, 3_000, 150].map(at), [0, 0, 2, 40]);
+        assert_eq!([2, 3].map(|ms| slowness(Duration::from_millis(ms), 1 << 20, 1)), [0, 1]);
     }
 
     #[test]

@@ -117,7 +117,7 @@ pub trait File: Send + Sync + fmt::Debug {
         self.write_parts_at(parts, offset)
     }
 
-    /// Reads large pieces, up to 2 MiB together, in a way that costs less than [`Self::read_at`]. They share scarce memory: pass them on and
+    /// Reads pieces of several blocks each, up to 2 MiB together, in a way that costs less than [`Self::read_at`]. They share scarce memory: pass them on and
     /// do not keep them. `None`: not here or not now; ordinary reads bring the bytes, or tell what is wrong.
     fn read_bulk(&self, _pieces: &[Range<u64>]) -> Option<Vec<Bytes>> {
         None

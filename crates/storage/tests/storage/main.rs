@@ -2,6 +2,7 @@
 //!
 //! `allocations.rs` is a separate binary because it replaces the global allocator.
 
+mod bulk_reads;
 mod cleaner;
 mod common;
 mod copies;

@@ -2,6 +2,8 @@
 
 use std::{io, ops::Range, path::PathBuf};
 
+use bytes::Bytes;
+
 use super::{
     super::{File, Lock},
     Hit, OpKind, SimDisk, State,
@@ -69,6 +71,20 @@ impl File for SimFile {
             }
             hit.map_or(Ok(()), |h| Err(h.error()))
         })
+    }
+
+    fn read_bulk(&self, pieces: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        if !self.disk.state.lock().allows_bulk_reads {
+            return None;
+        }
+        let read = |piece: &Range<u64>| {
+            let mut bytes = vec![0; usize::try_from(piece.end - piece.start).ok()?];
+            self.read_exact_at(&mut bytes, piece.start).ok()?;
+            Some(Bytes::from(bytes))
+        };
+        let read = pieces.iter().map(read).collect::<Option<Vec<_>>>()?;
+        self.disk.state.lock().bulk_reads += 1;
+        Some(read)
     }
 
     fn will_need(&self, _offset: u64, len: u64) {

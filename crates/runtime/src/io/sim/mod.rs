@@ -60,6 +60,8 @@ struct State {
     bytes_written: u64,
     bytes_read: u64,
     bytes_advised: u64,
+    allows_bulk_reads: bool,
+    bulk_reads: u64,
 }
 
 impl State {
@@ -130,6 +132,8 @@ impl SimDisk {
                 bytes_written: 0,
                 bytes_read: 0,
                 bytes_advised: 0,
+                allows_bulk_reads: false,
+                bulk_reads: 0,
             })),
         }
     }
@@ -137,6 +141,17 @@ impl SimDisk {
     /// Changes the size of the disk, bytes; files that are there stay.
     pub fn set_total(&self, total: u64) {
         self.state.lock().total = total;
+    }
+
+    /// Whether [`File::read_bulk`] works, as on a fast disk. At first it does not. A fault can hit each of its pieces.
+    pub fn allow_bulk_reads(&self, is_allowed: bool) {
+        self.state.lock().allows_bulk_reads = is_allowed;
+    }
+
+    /// The calls of [`File::read_bulk`] that have returned their pieces.
+    #[must_use]
+    pub fn bulk_reads(&self) -> u64 {
+        self.state.lock().bulk_reads
     }
 
     /// Operations so far (all kinds that can fail, reads and listings apart).
@@ -207,6 +222,8 @@ impl SimDisk {
                 bytes_written: 0,
                 bytes_read: 0,
                 bytes_advised: 0,
+                allows_bulk_reads: s.allows_bulk_reads,
+                bulk_reads: 0,
             })),
         }
     }
