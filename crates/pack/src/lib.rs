@@ -1,11 +1,12 @@
 //! Packs the small entries of a partition into blocks, and restores them byte for byte. It does no I/O.
 //!
-//! A [`Block`] is one record batch that a consumer can read as it is, and a side table with everything else that its entries had.
-//! `docs/formats/block.md` describes both.
+//! A [`Block`] has records that a consumer can read as they are, and a side table with everything else that its entries had. The
+//! records are one merged batch, or a series of compressed ones. `docs/formats/block.md` describes the bytes.
 
 mod envelope;
 mod packer;
 mod runs;
+mod series;
 mod table;
 #[cfg(feature = "test-util")]
 pub mod testing;
@@ -20,7 +21,8 @@ pub use crate::{
     unpack::{Merged, unpack},
 };
 
-/// About how many bytes an entry with one batch gains when it is unpacked: its header, its envelope and the header of the batch.
+/// About how many bytes an entry with one batch gains when it is unpacked: its header, its envelope and, unless it is in a series,
+/// the header of the batch.
 pub const UNPACKED_OVERHEAD: usize =
     tidemill_types::entry::HEADER_LEN + envelope::LEN + tidemill_record::HEADER_BYTES;
 

@@ -10,6 +10,7 @@ use tidemill_types::{
 use crate::{
     Packed,
     envelope::DataEnvelope,
+    series::{self, SeriesWriter},
     table::{EntryRow, MAX_ROW_BYTES, Start, TableWriter},
     unpack,
 };
@@ -19,7 +20,11 @@ use crate::{
 /// A block is returned only after it was unpacked and compared with its entries, so the caller may delete them.
 #[derive(Debug, Default)]
 pub struct Packer {
+    allows_series: bool,
+    /// Whether the unfinished block is in `series` instead of `merger`.
+    is_series: bool,
     merger: Merger,
+    series: SeriesWriter,
     table: TableWriter,
     /// The entries of the unfinished block.
     entries: Vec<Entry>,
@@ -32,6 +37,11 @@ pub struct Packer {
 }
 
 impl Packer {
+    /// Also packs compressed batches from now on. The cluster MUST have reached [`tidemill_types::block::SERIES_LEVEL`].
+    pub fn allow_series(&mut self) {
+        self.allows_series = true;
+    }
+
     /// Takes the next entry, of any ledger, and appends what is finished to `out`.
     pub fn push(&mut self, entry: Entry, out: &mut Vec<Packed>) {
         if let Some(envelope) = self.parse(&entry) {
@@ -57,6 +67,7 @@ impl Packer {
         }
         self.entries.clear();
         self.merger.clear();
+        self.series.clear();
         (self.last, self.batches, self.has_broker_headers) = (None, 0, false);
     }
 
@@ -66,13 +77,19 @@ impl Packer {
         let envelope = DataEnvelope::parse(&head[HEADER_LEN..])?;
         self.parsed.clear();
         while !body.is_empty() && self.parsed.len() * MAX_ROW_BYTES < MAX_PART_LEN as usize {
-            let (batch, rest) = body.split_at_checked(BatchHeader::parse(body).ok()?.size())?;
-            self.parsed.push(Restorable::of(batch)?);
+            let header = BatchHeader::parse(body).ok()?;
+            let (batch, rest) = body.split_at_checked(header.size())?;
+            self.parsed.push(if self.allows_series && series::accepts(&header) {
+                // Brokers neither write their headers into a compressed batch nor look for them there.
+                Restorable { header, has_broker_headers: false }
+            } else {
+                Restorable::of(batch)?
+            });
             body = rest;
         }
         let headers = || self.parsed.iter().map(|batch| &batch.header);
         let is_derived = body.is_empty()
-            && envelope.count == headers().map(|header| header.count).sum::<i32>()
+            && i64::from(envelope.count) == headers().map(|header| i64::from(header.count)).sum::<i64>()
             && Some(envelope.max_timestamp_ms) == headers().map(|header| header.max_timestamp).max()
             && envelope.max_timestamp_so_far_ms >= envelope.max_timestamp_ms;
         is_derived.then_some(envelope)
@@ -88,9 +105,14 @@ impl Packer {
             batches: u32::try_from(self.parsed.len()).ok()?,
             append_time_ms: envelope.append_time_ms,
         };
+        let is_series = series::accepts(&self.parsed.first()?.header);
+        if self.parsed.iter().any(|batch| series::accepts(&batch.header) != is_series) {
+            return None;
+        }
         let mut table_len = MAX_ROW_BYTES;
         if let Some((previous, last)) = self.entries.last().map(Entry::header).zip(self.last) {
             let follows = (previous.ledger, previous.entry) == (header.ledger, header.entry.prev())
+                && self.is_series == is_series
                 && previous.cumulative_length == cumulative_before
                 && last.state_entry == envelope.state_entry
                 && last.max_timestamp_so_far_ms.max(envelope.max_timestamp_ms)
@@ -101,11 +123,14 @@ impl Packer {
         if table_len + (1 + self.parsed.len()) * MAX_ROW_BYTES > MAX_PART_LEN as usize {
             return None;
         }
-        let mark = self.merger.mark();
-        if self.merge(&entry.bytes()[header.head_len()..], envelope.base_offset).is_none() {
+        let (body, mark) = (&entry.bytes()[header.head_len()..], self.merger.mark());
+        if is_series {
+            self.series.push(Offset(envelope.base_offset), envelope.count, body)?;
+        } else if self.merge(body, envelope.base_offset).is_none() {
             self.merger.rewind(mark);
             return None;
         }
+        self.is_series = is_series;
         if self.last.replace(envelope).is_none() {
             let DataEnvelope { state_entry, max_timestamp_so_far_ms, append_time_ms, .. } = envelope;
             self.table.start(Start {
@@ -116,9 +141,11 @@ impl Packer {
             });
         }
         self.table.entry(row);
-        for batch in &self.parsed {
-            self.table.batch(batch.origin(), batch.header.count);
-            self.has_broker_headers |= batch.has_broker_headers;
+        if !is_series {
+            for batch in &self.parsed {
+                self.table.batch(batch.origin(), batch.header.count);
+                self.has_broker_headers |= batch.has_broker_headers;
+            }
         }
         self.batches += row.batches;
         Some(())
@@ -145,9 +172,15 @@ impl Packer {
             entries: u32::try_from(self.entries.len()).ok()?,
             batches: self.batches,
             has_broker_headers: self.has_broker_headers,
+            is_series: self.is_series,
             digest: crc32c(&[&checksums]),
         };
-        let block = Block::encode(contents, self.table.bytes(), &self.merger.finish()?)?;
+        let block = if self.is_series {
+            let (table, batches) = self.series.finish(self.table.bytes())?;
+            Block::encode(contents, &table, batches)?
+        } else {
+            Block::encode(contents, self.table.bytes(), &self.merger.finish()?)?
+        };
         let originals = || self.entries.iter().map(|entry| &entry.bytes()[..]);
         let is_smaller = block.bytes().len() < originals().map(<[u8]>::len).sum();
         (is_smaller && unpack(&block)?.iter().map(|entry| entry.bytes()).eq(originals())).then_some(block)

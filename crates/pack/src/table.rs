@@ -66,7 +66,7 @@ impl TableWriter {
         &self.bytes
     }
 
-    /// Adds an entry's row. Those of its batches must follow.
+    /// Adds an entry's row. Those of its batches must follow, except in a series.
     pub(crate) fn entry(&mut self, row: EntryRow) {
         let flags = if row.batches == 1 { 0 } else { SEVERAL_BATCHES };
         varint::push(&mut self.bytes, i64::from(row.unconfirmed) << 1 | flags);

@@ -30,12 +30,21 @@ impl Log {
 
     /// An entry with one record, whose key has 10 bytes. Four idempotent producers take turns.
     pub fn record(&mut self, value: &[u8]) -> Entry {
+        self.record_with(Compression::None, value)
+    }
+
+    /// As [`Self::record`], compressed with lz4.
+    pub fn compressed_record(&mut self, value: &[u8]) -> Entry {
+        self.record_with(Compression::Lz4, value)
+    }
+
+    fn record_with(&mut self, compression: Compression, value: &[u8]) -> Entry {
         let n = self.next.0;
         let mut builder = BatchBuilder::new(Limits::DEFAULT);
         builder.append(START_MS + 10 * n, Some(b"user-12345"), Some(value), &[]).expect("a small record");
         let base_sequence = i32::try_from(n / 4).expect("a short ledger");
         let producer = ProducerFields { id: 1_000 + n % 4, epoch: 0, base_sequence };
-        self.batches(&[builder.finish(Compression::None, Some(producer)).expect("a small batch")], n % 3)
+        self.batches(&[builder.finish(compression, Some(producer)).expect("a small batch")], n % 3)
     }
 
     /// A `data` entry that was sent while `unconfirmed` earlier ones were not acknowledged yet.

@@ -14,8 +14,15 @@ use tidemill_types::{
 
 const LEDGER: LedgerId = LedgerId(7);
 
+/// Packs as a cluster at the current feature level does.
 fn pack(entries: &[Entry]) -> Vec<Packed> {
-    let (mut packer, mut out) = (Packer::default(), Vec::new());
+    let mut packer = Packer::default();
+    packer.allow_series();
+    pack_with(packer, entries)
+}
+
+fn pack_with(mut packer: Packer, entries: &[Entry]) -> Vec<Packed> {
+    let mut out = Vec::new();
     for entry in entries {
         packer.push(entry.clone(), &mut out);
     }
@@ -41,6 +48,11 @@ fn blocks(stored: &[Packed]) -> Vec<Block> {
 fn single_records(count: usize, value_bytes: usize) -> Vec<Entry> {
     let mut log = Log::new(LEDGER);
     (0..count).map(|n| log.record(format!("{n:0value_bytes$}").as_bytes())).collect()
+}
+
+fn compressed_records(count: usize) -> Vec<Entry> {
+    let mut log = Log::new(LEDGER);
+    (0..count).map(|n| log.compressed_record(format!("{n:010}").as_bytes())).collect()
 }
 
 fn batch(compression: Compression, headers: &[HeaderRef<'_>]) -> Bytes {
@@ -86,6 +98,47 @@ fn a_block_is_one_valid_batch() {
 }
 
 #[test]
+fn a_series_has_the_written_batches_and_two_bytes_for_each() {
+    let entries = compressed_records(2_000);
+    let stored = pack(&entries);
+    assert_eq!(restore(&stored), entries);
+    let (mut offset, mut bytes) = (0, Vec::new());
+    for block in blocks(&stored) {
+        let merged = Merged::of(&block).unwrap();
+        assert_eq!(merged.base_offset.0, offset);
+        assert!(
+            block.contents().is_series && block.table().len() < 40 + 2 * block.contents().entries as usize
+        );
+        offset = merged.next_offset.0;
+        bytes.extend_from_slice(&merged.batch);
+    }
+    assert_eq!((offset, stored.len()), (2_000, bytes.len().div_ceil(64 << 10)));
+    assert_eq!(bytes, entries.iter().map(Entry::body).collect::<Vec<_>>().concat());
+}
+
+#[test]
+fn a_series_takes_neither_transactions_nor_plain_batches() {
+    let (plain, lz4) = (batch(Compression::None, &[]), batch(Compression::Lz4, &[]));
+    let odd = [
+        vec![plain.clone()],
+        vec![lz4.clone(), plain],
+        vec![changed(&lz4, |b| b[22] |= 0x10)],
+        vec![changed(&lz4, |b| b[22] |= 0x20)],
+        // It claims more offsets than it has records.
+        vec![changed(&lz4, |b| b[26] += 1)],
+        vec![changed(&lz4, |b| b.resize(4 << 10, 0))],
+    ];
+    let (one, many) = (vec![lz4.clone()], vec![lz4; 50]);
+    for odd in odd {
+        let mut log = Log::new(LEDGER);
+        let entries = [&one, &many, &odd, &one, &one].map(|batches| log.batches(batches, 0));
+        let stored = pack(&entries);
+        assert_eq!((stored.len(), blocks(&stored).len()), (3, 2));
+        assert_eq!(restore(&stored), entries);
+    }
+}
+
+#[test]
 fn an_entry_that_cannot_be_restored_stays_and_costs_its_neighbours_nothing() {
     let plain = batch(Compression::None, &[]);
     let odd = [
@@ -120,28 +173,31 @@ fn a_block_tells_whether_brokers_must_see_its_batches() {
 
 #[test]
 fn every_flipped_bit_is_noticed() {
-    let block = blocks(&pack(&single_records(5, 10))).remove(0);
-    for bit in 0..8 * block.bytes().len() {
-        let mut bytes = block.bytes().to_vec();
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        assert_eq!(Packed::decode(bytes.into()), None, "bit {bit}");
+    for entries in [single_records(5, 10), compressed_records(5)] {
+        let block = blocks(&pack(&entries)).remove(0);
+        for bit in 0..8 * block.bytes().len() {
+            let mut bytes = block.bytes().to_vec();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(Packed::decode(bytes.into()), None, "bit {bit}");
+        }
     }
 }
 
 #[test]
 fn damage_under_a_valid_checksum_never_gives_other_entries() {
-    let entries = single_records(9, 10);
-    let block = blocks(&pack(&entries)).remove(0);
-    let all = [block.table(), &block.batch()].concat();
-    for bit in 0..8 * all.len() {
-        let mut bytes = all.clone();
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        let (table, batch) = bytes.split_at(block.table().len());
-        let restored = unpack(&Block::encode(*block.contents(), table, batch).unwrap());
-        assert!(restored.is_none_or(|run| run.to_entries() == entries), "bit {bit}");
+    for entries in [single_records(9, 10), compressed_records(5)] {
+        let block = blocks(&pack(&entries)).remove(0);
+        let all = [block.table(), &block.batch()].concat();
+        for bit in 0..8 * all.len() {
+            let mut bytes = all.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            let (table, batch) = bytes.split_at(block.table().len());
+            let restored = unpack(&Block::encode(*block.contents(), table, batch).unwrap());
+            assert!(restored.is_none_or(|run| run.to_entries() == entries), "bit {bit}");
+        }
+        let moved = BlockContents { first: EntryId(1), ..*block.contents() };
+        assert!(unpack(&Block::encode(moved, block.table(), &block.batch()).unwrap()).is_none());
     }
-    let moved = BlockContents { first: EntryId(1), ..*block.contents() };
-    assert!(unpack(&Block::encode(moved, block.table(), &block.batch()).unwrap()).is_none());
 }
 
 #[test]
@@ -167,19 +223,22 @@ fn a_run_never_has_an_entry_outside_its_range() {
     assert_eq!(entries_of(read(9, 400), EntryId(9), EntryId(400), 1).to_entries(), entries[9..10]);
 }
 
-fn any_batch() -> impl Strategy<Value = Bytes> {
+/// Of 30 batches, about `compressed` are compressed.
+fn any_batch(compressed: u8) -> impl Strategy<Value = Bytes> {
     let timestamp = prop_oneof![20 => 0..5_000_i64, 1 => -1..i64::MAX / 2];
     let value = prop_oneof![40 => vec(any::<u8>(), 0..40), 1 => vec(any::<u8>(), 3_000..4_200)];
     let record = (timestamp, proptest::option::of(value), any::<bool>());
     let producer = proptest::option::of((0..3_i64, 0..2_i16, prop_oneof![0..4, Just(i32::MAX)]));
-    (vec(record, 1..4), producer, 0..30).prop_map(|(all, producer, compressed)| {
+    (vec(record, 1..4), producer, 0..30_u8).prop_map(move |(all, producer, draw)| {
         let mut builder = BatchBuilder::new(Limits::DEFAULT);
         for (timestamp, value, has_header) in all {
             let headers = Vec::from_iter(has_header.then_some(HeaderRef { key: "h", value: None }));
             builder.append(timestamp, None, value.as_deref(), &headers).unwrap();
         }
         let producer = producer.map(|(id, epoch, base_sequence)| ProducerFields { id, epoch, base_sequence });
-        builder.finish(if compressed == 0 { Compression::Lz4 } else { Compression::None }, producer).unwrap()
+        builder
+            .finish(if draw < compressed { Compression::Lz4 } else { Compression::None }, producer)
+            .unwrap()
     })
 }
 
@@ -187,13 +246,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn any_entries_come_back(written in vec((vec(any_batch(), 1..3), 0..200_i64, 0..20), 0..60)) {
+    fn any_entries_come_back(
+        written in prop_oneof![Just(1_u8), Just(15), Just(29)]
+            .prop_flat_map(|compressed| vec((vec(any_batch(compressed), 1..3), 0..200_i64, 0..20), 0..60))
+    ) {
         let mut logs = [Log::new(LEDGER), Log::new(LedgerId(8))];
         let entries: Vec<Entry> = written.iter().map(|(batches, unconfirmed, kind)| match kind {
             0 => logs[0].entry(b"another envelope", batches, *unconfirmed),
             1 => logs[1].batches(batches, *unconfirmed),
             _ => logs[0].batches(batches, *unconfirmed),
         }).collect();
+        let at_level_19 = pack_with(Packer::default(), &entries);
+        prop_assert!(blocks(&at_level_19).iter().all(|block| !block.contents().is_series));
+        prop_assert_eq!(&restore(&at_level_19), &entries);
         let stored = pack(&entries);
         prop_assert!(stored.iter().map(|s| s.bytes().len()).sum::<usize>() <= entries.iter().map(|e| e.bytes().len()).sum());
         prop_assert_eq!(restore(&stored), entries);

@@ -26,6 +26,17 @@ fn stored() -> Vec<Vec<u8>> {
     stored.iter().map(|item| item.bytes().to_vec()).collect()
 }
 
+/// A block with a series of four entries.
+fn series() -> Vec<u8> {
+    let (mut log, mut packer, mut stored) = (Log::new(pack::LEDGER), Packer::default(), Vec::new());
+    packer.allow_series();
+    for _ in 0..4 {
+        packer.push(log.compressed_record(b"value"), &mut stored);
+    }
+    packer.flush(&mut stored);
+    stored[0].bytes().to_vec()
+}
+
 /// The name, the bytes, and the number of entries in blocks.
 fn seeds() -> Vec<(&'static str, Vec<u8>, usize)> {
     let stored = stored();
@@ -41,6 +52,7 @@ fn seeds() -> Vec<(&'static str, Vec<u8>, usize)> {
     let mixed = [(3, 0, &b"a"[..]), (3, 0, b"b"), (2, 0, b"compressed"), (0, 0, b"state"), (3, 0, b"c")];
     vec![
         ("block", [&[0], &stored[0][..]].concat(), 4),
+        ("block-series", [&[0], &series()[..]].concat(), 4),
         ("run", [&[1, 0, 0, 8], &stored.concat()[..]].concat(), 8),
         ("run-cut-with-gaps", [&[1, 2, 1, 5], &stored.join(&[0xff; 2][..])[..]].concat(), 8),
         ("entries-of-producers", described(&producers), 4),

@@ -11,11 +11,16 @@ use crate::{
 
 /// Bytes before the side table.
 pub const HEADER_LEN: usize = 52;
-/// The most bytes of a side table, and of a batch.
+/// The most bytes of a side table, and of a batch or a series.
 pub const MAX_PART_LEN: u32 = 64 << 10;
+/// The feature level from which a block may hold a [series](BlockContents::is_series).
+pub const SERIES_LEVEL: u32 = 20;
 const MAGIC: [u8; 2] = *b"TB";
 const VERSION: u8 = 1;
 const BROKER_HEADERS: u8 = 1;
+const SERIES: u8 = 2;
+/// The header of a record batch, bytes.
+const MIN_BATCH_LEN: u32 = 61;
 const CRC_AT: usize = 48;
 
 /// What a block says about its entries.
@@ -33,6 +38,8 @@ pub struct BlockContents {
     pub batches: u32,
     /// Whether a record has a header that brokers act on, so that they must see its own batch.
     pub has_broker_headers: bool,
+    /// Whether it holds their compressed batches as they are, one after another, instead of one merged batch.
+    pub is_series: bool,
     /// CRC-32C of the checksums in their headers, which proves that they were restored exactly.
     pub digest: u32,
 }
@@ -66,7 +73,7 @@ impl BlockHeader {
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let b = bytes.first_chunk::<HEADER_LEN>()?;
-        if b[..2] != MAGIC || b[2] != VERSION || b[3] & !BROKER_HEADERS != 0 {
+        if b[..2] != MAGIC || b[2] != VERSION || !matches!(b[3], 0 | BROKER_HEADERS | SERIES) {
             return None;
         }
         let number = |at| u32::from_be_bytes(be(b, at));
@@ -77,13 +84,16 @@ impl BlockHeader {
             entries: number(32),
             batches: number(36),
             has_broker_headers: b[3] == BROKER_HEADERS,
+            is_series: b[3] == SERIES,
             digest: number(44),
         };
         let header = Self { contents, table_len: number(4), batch_len: number(40), crc: number(CRC_AT) };
-        // Each batch takes at least one byte of the side table.
+        // Each merged batch takes at least one byte of the side table.
+        let max_batches =
+            if contents.is_series { header.batch_len / MIN_BATCH_LEN } else { header.table_len };
         let is_valid = header.table_len.max(header.batch_len) <= MAX_PART_LEN
             && (1..=contents.batches).contains(&contents.entries)
-            && contents.batches <= header.table_len
+            && contents.batches <= max_batches
             && (0..i64::MAX - i64::from(contents.entries)).contains(&contents.first.0)
             && (-1..contents.last().0).contains(&contents.lac.0);
         is_valid.then_some(header)
@@ -121,7 +131,12 @@ impl Block {
         let mut b = BytesMut::with_capacity(HEADER_LEN + table.len() + batch.len());
         b.put_slice(&MAGIC);
         b.put_u8(VERSION);
-        b.put_u8(if contents.has_broker_headers { BROKER_HEADERS } else { 0 });
+        b.put_u8(match (contents.has_broker_headers, contents.is_series) {
+            (false, false) => 0,
+            (true, false) => BROKER_HEADERS,
+            (false, true) => SERIES,
+            (true, true) => return None,
+        });
         b.put_u32(u32::try_from(table.len()).ok()?);
         b.put_u64(contents.ledger.0);
         b.put_i64(contents.first.0);
@@ -166,7 +181,7 @@ impl Block {
         &self.bytes[HEADER_LEN..self.header.batch_at()]
     }
 
-    /// The record batch with the records of all its entries, shared.
+    /// The record batch with the records of all its entries, or the batches of a series, shared.
     #[must_use]
     pub fn batch(&self) -> Bytes {
         self.bytes.slice(self.header.batch_at()..)
