@@ -39,8 +39,23 @@ pub struct StoredBatch {
     pub base_offset: Offset,
     /// Append time, ms since the Unix epoch.
     pub append_time_ms: i64,
-    /// The bytes that the producer sent, shared.
+    /// The bytes that the producer sent, shared. Only [`crate::PartitionLog::read_merged`] may return several batches in them.
     pub bytes: Bytes,
+}
+
+impl StoredBatch {
+    /// The header of each batch in its bytes, up to the first malformed one.
+    pub fn headers(&self) -> impl Iterator<Item = tidemill_record::BatchHeader> {
+        let mut rest = &self.bytes[..];
+        std::iter::from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
+            let header = tidemill_record::BatchHeader::parse(rest).ok()?;
+            rest = rest.get(header.size()..)?;
+            Some(header)
+        })
+    }
 }
 
 /// Why something between the asked offset and the first record is not there.

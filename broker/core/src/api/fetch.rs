@@ -23,7 +23,8 @@ pub struct FetchRequest {
     pub decode: bool,
     /// Which records of transactions to return.
     pub isolation: Isolation,
-    /// Allows small batches to be merged, which drops their producers and append times. Other brokers are never asked for that.
+    /// Allows small batches to be merged, which drops their producers and append times, and compressed ones to share one
+    /// [`StoredBatch`]. Other brokers are never asked for that.
     pub merge_batches: bool,
     /// The consumer group whose redriven records are included.
     pub group: Option<GroupName>,

@@ -15,10 +15,7 @@ use tidemill_kafka_wire::{
     },
 };
 use tidemill_partition_log::GapKind;
-use tidemill_record::{
-    BatchHeader,
-    control::{Marker, MarkerKind, marker_batch},
-};
+use tidemill_record::control::{Marker, MarkerKind, marker_batch};
 use tidemill_types::{Offset, TopicId, growth::MAX_MARKS};
 
 use crate::{
@@ -268,14 +265,18 @@ fn translate(offset: i64, found: api::FetchedPartition) -> Result<FetchedPartiti
     let mut batches = Vec::with_capacity(found.batches.len() + 1);
     let mut end = offset;
     for stored in found.batches {
-        let header = BatchHeader::parse(&stored.bytes).map_err(|_| Code::CORRUPT_MESSAGE)?;
-        let base_offset = stored.base_offset.0;
-        end = end.max(base_offset + i64::from(header.last_offset_delta) + 1);
-        batches.push(RecordBatch {
-            base_offset,
-            leader_epoch,
-            rest: stored.bytes.slice(RecordBatch::PREFIX..),
-        });
+        // Each batch of a series needs the current epoch too, because clients order their positions by it.
+        let (mut base_offset, mut at) = (stored.base_offset.0, 0);
+        for header in stored.headers() {
+            let rest = stored.bytes.slice(at + RecordBatch::PREFIX..at + header.size());
+            batches.push(RecordBatch { base_offset, leader_epoch, rest });
+            base_offset += i64::from(header.last_offset_delta) + 1;
+            at += header.size();
+        }
+        if at < stored.bytes.len() {
+            return Err(Code::CORRUPT_MESSAGE);
+        }
+        end = end.max(base_offset);
     }
     if found.next_offset.0 > end {
         batches.push(skip_to(found.next_offset, leader_epoch)?);
@@ -344,6 +345,34 @@ mod tests {
         assert_eq!(told(for_mirror(3, found(GapKind::DataLoss, 2)).unwrap()), (9, 2, 1_999));
         // The response ends before the first range that it cannot list.
         assert_eq!(told(for_mirror(3, found(GapKind::Compacted, 300)).unwrap()), (-1, 256, 521));
+    }
+
+    #[test]
+    fn each_batch_of_a_series_gets_its_offset() {
+        use tidemill_record::{BatchBuilder, Compression, Limits};
+        let written = [1, 3, 2].map(|records| {
+            let mut builder = BatchBuilder::new(Limits::DEFAULT);
+            for _ in 0..records {
+                builder.append(1, None, Some(b"v"), &[]).unwrap();
+            }
+            builder.finish(Compression::Lz4, None).unwrap()
+        });
+        let send = |series: &[u8]| {
+            let bytes = series.to_vec().into();
+            let batches = vec![tidemill_partition_log::StoredBatch {
+                base_offset: Offset(5),
+                append_time_ms: 1,
+                bytes,
+            }];
+            translate(5, api::FetchedPartition { next_offset: Offset(11), batches, ..Default::default() })
+        };
+        let series = written.concat();
+        let sent = send(&series).unwrap().records.0;
+        assert_eq!(sent.iter().map(|batch| batch.base_offset).collect::<Vec<_>>(), [5, 6, 9]);
+        for (sent, written) in sent.iter().zip(&written) {
+            assert_eq!(sent.rest, written.slice(RecordBatch::PREFIX..));
+        }
+        assert_eq!(send(&series[..series.len() - 1]), Err(Code::CORRUPT_MESSAGE));
     }
 
     #[test]

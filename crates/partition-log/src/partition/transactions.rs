@@ -26,7 +26,8 @@ impl PartitionLog {
     }
 
     /// [`Self::read_with`] for a consumer that accepts merged batches. A packed block that fits may come back as one batch without
-    /// a producer, which costs no work for each record.
+    /// a producer, which costs no work for each record. A series comes back as one element too, whose bytes are several compressed
+    /// batches at consecutive offsets. None of them is transactional.
     ///
     /// # Errors
     /// [`FetchError`].

@@ -11,7 +11,6 @@ use std::{
 use parking_lot::RwLock;
 use tidemill_ledger::Locality;
 use tidemill_partition_log::StoredBatch;
-use tidemill_record::BatchHeader;
 
 use crate::{
     access::{Principal, Quota},
@@ -157,8 +156,8 @@ impl UsageMeter {
         }
         let (mut count, mut bytes) = (0, 0);
         for batch in batches {
-            let header = BatchHeader::parse(&batch.bytes).ok().filter(|h| !h.attributes.is_control());
-            count += header.map_or(0, |header| u64::from(header.count.unsigned_abs()));
+            let headers = batch.headers().filter(|h| !h.attributes.is_control());
+            count += headers.map(|header| u64::from(header.count.unsigned_abs())).sum::<u64>();
             bytes += batch.bytes.len() as u64;
         }
         self.count(count, bytes);

@@ -1,4 +1,5 @@
-//! Reads packed blocks. A consumer that accepts merged batches gets a block's batch as it is, and others get the stored batches.
+//! Reads packed blocks. A consumer that accepts merged batches gets a block's batch or series as it is, and others get the
+//! stored batches.
 
 use tidemill_pack::{Merged, unpack};
 use tidemill_record::merge::MAX_MERGED_BYTES;
@@ -56,10 +57,14 @@ impl Reader<'_> {
         let is_passed = self.merges
             && fits
             && base_offset >= offset
-            && contents.batches as usize >= MIN_MERGED_BATCHES
+            && (contents.is_series || contents.batches as usize >= MIN_MERGED_BATCHES)
             && !contents.has_broker_headers;
         if is_passed {
-            tracing::debug!(target: "tidemill_rare", "a block is returned as one batch");
+            if contents.is_series {
+                tracing::debug!(target: "tidemill_rare", "a series is returned as it is");
+            } else {
+                tracing::debug!(target: "tidemill_rare", "a block is returned as one batch");
+            }
             *bytes += batch.len();
             out.push(StoredBatch { base_offset, append_time_ms, bytes: batch });
             return Ok(Taken::All(next_offset));

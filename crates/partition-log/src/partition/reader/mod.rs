@@ -200,6 +200,6 @@ fn remove_truncated(batches: &mut Vec<StoredBatch>, log_start: Offset) -> Result
 
 /// The offset after a stored batch.
 fn end_of(batch: &StoredBatch) -> Offset {
-    let count = BatchHeader::parse(&batch.bytes).map_or(1, |h| i64::from(h.last_offset_delta) + 1);
-    Offset(batch.base_offset.0 + count)
+    let count: i64 = batch.headers().map(|h| i64::from(h.last_offset_delta) + 1).sum();
+    Offset(batch.base_offset.0 + count.max(1))
 }
