@@ -64,7 +64,7 @@ pub(crate) async fn run(
     let quorum = Quorum::new(core, client);
     let report = scanned.report().clone();
     let before = scanned.served();
-    let cluster = quorum.cluster(report.cluster, &before).await?;
+    let (cluster, level) = quorum.cluster(report.cluster, &before).await?;
     let (served, is_drill) = quorum.join_newest(&before).await?;
     scanned.set_served(&served);
     if !is_drill {
@@ -89,6 +89,7 @@ pub(crate) async fn run(
     let finish = FinishBoot { limbo: word.limbo, mark: None };
     let engine = disks::finish(scanned, finish, core).await?;
     core.engine_runs(engine.clone());
+    crate::tasks::series::allow_from_its_level(core, client, &engine, level);
 
     let records: Arc<dyn Records> = Arc::new(client.clone());
     if word.limbo {

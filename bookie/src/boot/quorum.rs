@@ -39,12 +39,12 @@ impl<'a> Quorum<'a> {
         Self { core, client, key: core.health_key("quorum") }
     }
 
-    /// The cluster, once it has been initialised and has a supported feature level; checked against the cookies.
+    /// The cluster and its feature level, once it has been initialised and that level is supported; checked against the cookies.
     pub(super) async fn cluster(
         &self,
         cookies: Option<ClusterId>,
         served: &Served,
-    ) -> Result<ClusterId, Ended> {
+    ) -> Result<(ClusterId, u32), Ended> {
         let client = self.client;
         self.until(|| async move {
             if let Err(e) = client.raise_lower_restore(served).await {
@@ -58,7 +58,7 @@ impl<'a> Quorum<'a> {
                         ErrorCode::WrongCluster
                     )),
                     (Some(have), _) => match check_floor(info.feature_level, &self.core.config.meta) {
-                        Ok(()) => Try::Done(have),
+                        Ok(()) => Try::Done((have, info.feature_level)),
                         Err(too_low) => Try::Again(too_low.to_string()),
                     },
                 },

@@ -8,6 +8,7 @@ mod patrol;
 pub(crate) mod refill;
 mod repair;
 mod scrub;
+pub(crate) mod series;
 mod session;
 mod sorting;
 

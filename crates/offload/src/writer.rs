@@ -59,6 +59,11 @@ impl LedgerWriter {
         }
     }
 
+    /// Also packs compressed batches from now on. The cluster MUST have reached [`tidemill_types::block::SERIES_LEVEL`].
+    pub fn allow_series(&mut self) {
+        self.packer.allow_series();
+    }
+
     /// Adds the next entry. Waits for the rate limit and for the previous part.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_pack::{Packed, Packer};
+use tidemill_pack::Packed;
 use tidemill_types::{Entry, block::Block};
 
 use crate::{
@@ -19,7 +19,7 @@ pub(crate) fn accept_copies(shared: &Shared, entries: &[Entry], sink: &Arc<dyn A
     // All are packed before the first is queued, so that they share their commit groups and the padding of those.
     let mut items = Vec::new();
     if shared.packs() {
-        let mut packer = Packer::default();
+        let mut packer = shared.packer();
         for entry in entries {
             packer.push(entry.clone(), &mut items);
         }

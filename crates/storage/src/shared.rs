@@ -46,6 +46,8 @@ pub(crate) struct Shared {
     pub(crate) damage: Damage,
     pub(crate) limbo: AtomicBool,
     pub(crate) read_only: AtomicBool,
+    /// Whether the cluster's feature level allows blocks with a series.
+    pub(crate) allows_series: AtomicBool,
     /// One cookie per lane, in the order of the lanes.
     pub(crate) cookies: Mutex<Vec<Cookie>>,
     /// One change of them at a time. Who only looks at them does not wait for its syncs.
@@ -72,6 +74,7 @@ impl Shared {
         Self {
             limbo: AtomicBool::new(cookies.iter().any(|c| c.limbo)),
             read_only: AtomicBool::new(false),
+            allows_series: AtomicBool::new(false),
             cache: PageCache::new(pages.max(16)),
             counters: Counters::default(),
             damage: Damage::default(),
@@ -109,6 +112,15 @@ impl Shared {
     /// Whether rewrites pack small entries into blocks. Blocks that exist are read in any case.
     pub(crate) fn packs(&self) -> bool {
         self.config.pack_entries
+    }
+
+    /// A packer for the kinds of blocks that the cluster can read.
+    pub(crate) fn packer(&self) -> tidemill_pack::Packer {
+        let mut packer = tidemill_pack::Packer::default();
+        if self.allows_series.load(Ordering::Relaxed) {
+            packer.allow_series();
+        }
+        packer
     }
 
     pub(crate) fn poisoned(&self) -> Option<&Poison> {

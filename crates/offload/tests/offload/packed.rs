@@ -48,3 +48,24 @@ async fn packed_entries_come_back_as_they_were() {
     assert!(run.iter().all(|item| matches!(item, RunItem::Block(_))));
     assert_eq!(run.end(), Some(EntryId(1_000)), "the next one has entries that are not wanted");
 }
+
+#[tokio::test(start_paused = true)]
+async fn compressed_batches_are_packed_only_once_that_is_allowed() {
+    let mut log = Log::new(LedgerId(1));
+    let all: Vec<Entry> = (0..100).map(|_| log.compressed_record(b"value")).collect();
+    for (name, is_allowed, items) in [("entries", false, 100), ("series", true, 1)] {
+        let store = MemoryStore::named(name).store(CLUSTER);
+        let mut writer = store.write_ledger(info(1));
+        if is_allowed {
+            writer.allow_series();
+        }
+        for entry in &all {
+            writer.append(entry).await.unwrap();
+        }
+        let object = writer.finish().await.unwrap();
+        let reader = BlockCache::new(128 << 20).open(&store, info(1).key(), object);
+        reader.check().await.unwrap();
+        read_back(&reader, &all).await;
+        assert_eq!(reader.read_packed(EntryId(0), EntryId(99), MIB).await.unwrap().iter().count(), items);
+    }
+}

@@ -290,6 +290,11 @@ impl Engine {
         self.shared.packs()
     }
 
+    /// Also packs compressed batches from now on. The cluster MUST have reached [`tidemill_types::block::SERIES_LEVEL`].
+    pub fn allow_series(&self) {
+        self.shared.allows_series.store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// The index of the data directory that stores a ledger, if it is held.
     #[must_use]
     pub fn disk_of(&self, ledger: LedgerId) -> Option<usize> {

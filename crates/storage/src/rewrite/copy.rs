@@ -285,7 +285,8 @@ fn fill(
     let fatal = |e: io::Error, path| Stop::Fatal(shared.poison("sync", path, &e));
     // Durable before the first group: a boot that finds groups under a header that it cannot read must take them for data (R21).
     segment.file.sync_data().map_err(|e| fatal(e, &segment.path))?;
-    let mut groups = Groups::new(segment.uuid, at, group_bytes(shared), packs, &write);
+    let packer = packs.then(|| shared.packer());
+    let mut groups = Groups::new(segment.uuid, at, group_bytes(shared), packer, &write);
     let mut rest = entries.iter();
     while !rest.as_slice().is_empty() {
         for (stored, live) in reader.read(rest.as_slice())?.into_iter().zip(&mut rest) {

@@ -41,19 +41,17 @@ pub(super) struct Groups<'a> {
 
 impl<'a> Groups<'a> {
     /// The first group will start at the offset `at`.
-    pub(super) fn new(uuid: Uuid, at: u64, group_bytes: usize, packs: bool, write: Write<'a>) -> Self {
+    pub(super) fn new(
+        uuid: Uuid,
+        at: u64,
+        group_bytes: usize,
+        packer: Option<Packer>,
+        write: Write<'a>,
+    ) -> Self {
         let mut builder = GroupBuilder::default();
         builder.clear();
         let written = Written { end: at, ..Written::default() };
-        Self {
-            uuid,
-            group_bytes,
-            write,
-            builder,
-            packer: packs.then(Packer::default),
-            finished: Vec::new(),
-            written,
-        }
+        Self { uuid, group_bytes, write, builder, packer, finished: Vec::new(), written }
     }
 
     /// Adds the `live` entries of what was stored. Returns false if that needs a block's entries, and they cannot be restored.
@@ -100,6 +98,9 @@ impl<'a> Groups<'a> {
             self.put(&item)?;
             if let Packed::Block(block) = item {
                 self.written.packed_entries += u64::from(block.contents().entries);
+                if block.contents().is_series {
+                    tracing::debug!(target: "tidemill_rare", "a rewrite stores a series");
+                }
             }
         }
         self.finished = finished;

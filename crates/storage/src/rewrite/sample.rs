@@ -1,9 +1,9 @@
-//! Estimates what packing would save in a segment, by packing a few of its entries. Their size does not tell, because compressed and
-//! transactional batches stay as they are.
+//! Estimates what packing would save in a segment, by packing a few of its entries. Their size does not tell, because
+//! transactional batches and some others stay as they are.
 
 use std::sync::atomic::Ordering;
 
-use tidemill_pack::{Packed, Packer};
+use tidemill_pack::Packed;
 
 use super::copy::index_error;
 use crate::{
@@ -101,7 +101,7 @@ fn saved_per_entry(shared: &Shared, segment: &Segment, run: &Run, offset: u32) -
     let first = run.row + offset.min(run.count - count);
     let places = (first..first + count).map(|row| Ok(segment.row(&shared.cache, run.first, row)?.1));
     let places = places.collect::<Result<Vec<_>, IndexError>>()?;
-    let (mut packer, mut packed, mut before) = (Packer::default(), Vec::new(), 0);
+    let (mut packer, mut packed, mut before) = (shared.packer(), Vec::new(), 0);
     // Rows with the same place are in a block already.
     for rows in places.chunk_by(|a, b| a == b).filter(|rows| rows.len() == 1 && rows[0].len < MAX_MEAN_BYTES)
     {

@@ -20,12 +20,18 @@ const ENTRIES: usize = 700;
 
 /// Three ledgers of single records, which were written in turn.
 fn written(packs: bool) -> (Bench, Engine, Vec<Vec<Entry>>) {
+    written_with(packs, &[])
+}
+
+/// The same, of which the ledgers in `compressed` have compressed batches.
+fn written_with(packs: bool, compressed: &[u64]) -> (Bench, Engine, Vec<Vec<Entry>>) {
     let mut bench = bench();
     bench.config.pack_entries = packs;
     let (engine, _) = bench.boot();
     let ledger = |id| {
         let mut log = Log::new(LedgerId(id));
-        (0..ENTRIES).map(|n| log.record(format!("{id}{n:0199}").as_bytes())).collect::<Vec<_>>()
+        let record = if compressed.contains(&id) { Log::compressed_record } else { Log::record };
+        (0..ENTRIES).map(|n| record(&mut log, format!("{id}{n:0199}").as_bytes())).collect::<Vec<_>>()
     };
     let ledgers: Vec<_> = (1..=3).map(ledger).collect();
     for n in 0..ENTRIES {
@@ -93,6 +99,40 @@ fn nothing_is_packed_if_it_is_turned_off() {
     settle(&bench.clock, &engine);
     assert!(engine.stats().sorted_segments > 0);
     assert_eq!((engine.stats().packed_entries, live_bytes(&engine)), (0, before));
+    assert_all(&engine, &ledgers);
+}
+
+#[test]
+fn compressed_batches_are_packed_only_once_that_is_allowed() {
+    for (is_allowed, packed_ledgers) in [(false, 2), (true, 3)] {
+        let (bench, engine, ledgers) = written_with(true, &[2]);
+        if is_allowed {
+            engine.allow_series();
+        }
+        settle(&bench.clock, &engine);
+        assert_eq!(engine.stats().packed_entries, packed_ledgers * ENTRIES as u64);
+        // Reading needs no permission.
+        let engine = restart(&bench, engine);
+        assert_all(&engine, &ledgers);
+        assert_ranges(&engine, &ledgers[1][250..350], 1 << 20, ReadMode::Head);
+        assert_eq!(pass(&engine).1, 0);
+    }
+}
+
+#[test]
+fn a_damaged_series_is_never_read_and_is_repaired() {
+    let (bench, engine, ledgers) = written_with(true, &[2]);
+    engine.allow_series();
+    settle(&bench.clock, &engine);
+    let (path, at, header) = block_of(&bench, 2, 100);
+    assert!(header.contents.is_series);
+    bench.disk.flip_bit(&path, (at + header.total_len() as u64 - 1) * 8).unwrap();
+    assert_eq!(read(&engine, 2, 100), ReadOutcome::Corrupt);
+    for entry in ledgers[1].iter().filter(|entry| header.contents.contains(LedgerId(2), entry.header().entry))
+    {
+        assert_eq!(add(&engine, entry.bytes().clone(), AddKind::Recovery), Some(AddOutcome::Ok));
+    }
+    assert_eq!(engine.damaged(), []);
     assert_all(&engine, &ledgers);
 }
 
@@ -238,7 +278,8 @@ fn a_block_whose_damage_was_passing_is_read_around_its_replaced_entry() {
 #[test]
 fn a_power_cut_at_any_step_of_packing_loses_nothing() {
     for steps in 0.. {
-        let (bench, engine, ledgers) = written(true);
+        let (bench, engine, ledgers) = written_with(true, &[2]);
+        engine.allow_series();
         bench.disk.lose_power_after(steps);
         let works = || {
             bench.clock.advance(Duration::from_secs(10));

@@ -7,6 +7,7 @@ use tidemill_offload::{LedgerInfo, LedgerWriter, StoreError};
 use tidemill_pack::unpack;
 use tidemill_types::{
     EntryId, LedgerId, LedgerRecord, RunItem,
+    block::SERIES_LEVEL,
     meta::{Answer, Command, MAX_BATCH, PartitionView, Query, Rejection, TierCommand, TierStep},
     tier::{TierObject, TierSegment},
 };
@@ -122,6 +123,7 @@ impl Offloader<'_> {
         let _memory = self.while_serving(async { Ok(ctx.uploads.charge(None, buffered).await) }).await?;
         let topic = ctx.meta.query(Query::Topic(partition.topic)).await.map_err(TierError::from)?;
         let Answer::Topic(Some(topic)) = topic else { return Err(StepError::Changed) };
+        let cluster = ctx.meta.query(Query::Cluster).await.map_err(TierError::from)?;
 
         // O2: the metadata names the object before it exists.
         let id = Uuid::new_v4();
@@ -131,6 +133,9 @@ impl Offloader<'_> {
         let info =
             LedgerInfo { partition, topic, ledger, epoch: record.epoch, base_offset, records, attempt: id };
         let mut writer = bucket.store.write_ledger(info);
+        if matches!(cluster, Answer::Cluster(info) if info.feature_level >= SERIES_LEVEL) {
+            writer.allow_series();
+        }
         let last = match self.while_serving(self.copy(record, &mut writer)).await {
             Ok(last) => last,
             Err(error) => {
