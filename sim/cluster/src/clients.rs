@@ -232,7 +232,7 @@ impl Clients {
             producing.spawn(load::produce(
                 load::client(brokers).await?,
                 (topic.clone(), index),
-                Pace { pause: self.plan.pause, patience: self.plan.patience },
+                Pace { pause: self.plan.pause, patience: self.plan.patience, compresses: self.plan.packing },
                 stop.clone(),
                 part,
                 self.trace.clone(),

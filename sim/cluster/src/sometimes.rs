@@ -182,6 +182,8 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("packing: damage found", "stored entries are corrupt"),
     ("packing: ledger repaired", "repaired ledger="),
     ("packing: block returned as one batch", "a block is returned as one batch"),
+    ("packing: series on a bookie", "a rewrite stores a series"),
+    ("packing: series returned as it is", "a series is returned as it is"),
     ("packing: block unpacked by a broker", "a block is unpacked for a reader"),
     // The erasure scenario. The fixed seeds alone must reach these.
     ("erasure: ledger rewritten", "erased deleted records from ledgers"),

@@ -37,9 +37,10 @@ fn packed_objects_are_read_and_restored_and_their_damage_reaches_no_reader() -> 
     for topic in ["header", "table", "batch"] {
         logs.push(scene.create(topic, ONLY_IN_BUCKET)?);
     }
+    logs.push(scene.create("compressed", ONLY_IN_BUCKET)?.compressed());
     // Each ledger is uploaded from blocks, and from entries that the bookie has not packed yet.
     scene.write(&mut logs, BATCHES)?;
-    scene.pack(&BOOKIES[..1], 3 * BATCHES)?;
+    scene.pack(&BOOKIES[..1], 4 * BATCHES)?;
     scene.write(&mut logs, 50)?;
     let (client, mut ledgers) = (scene.client()?, Vec::new());
     for log in &logs {
@@ -47,10 +48,10 @@ fn packed_objects_are_read_and_restored_and_their_damage_reaches_no_reader() -> 
         move_to_bucket(&scene.members, &log.topic)?;
     }
     let packed = packed_entries(&bucket)?;
-    ensure!(packed >= 3 * usize::from(BATCHES + 40), "the bucket has {packed} packed entries");
+    ensure!(packed >= 4 * usize::from(BATCHES + 40), "the bucket has {packed} packed entries");
     scene.restart_broker()?;
     scene.check(&logs)?;
-    scene.check(&[logs[0].from(37)])?;
+    scene.check(&[logs[0].from(37), logs[3].from(37)])?;
 
     let folder = bucket.display().to_string();
     let verify = || tidemill(&["offload", "verify", &folder, "--full"], b"", LIMIT);
@@ -70,7 +71,7 @@ fn packed_objects_are_read_and_restored_and_their_damage_reaches_no_reader() -> 
         damaged.push(block);
     }
     let report = verify()?;
-    let names_all = logs.iter().all(|log| report.stdout.contains(&log.topic));
+    let names_all = logs[..PARTS.len()].iter().all(|log| report.stdout.contains(&log.topic));
     ensure!(report.code == Some(1) && names_all, "{report:?}");
     scene.start_broker()?;
     for ((log, block), part) in logs.iter().zip(&damaged).zip(PARTS) {

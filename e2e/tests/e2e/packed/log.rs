@@ -45,6 +45,7 @@ pub(crate) const MIRROR: Reader = Reader { is_mirror: true, ..CONSUMER };
 pub(crate) struct Log {
     pub(crate) topic: String,
     pub(crate) batches: Vec<RecordBatch>,
+    compression: Compression,
 }
 
 /// The records in the first `batches` of a log. Every tenth batch has three, and the others have one.
@@ -53,7 +54,7 @@ fn records_before(batches: u16) -> u16 {
 }
 
 /// Batch `n` of every log. A fixture holds these, so they must not change.
-fn batch(n: u16) -> Result<Bytes> {
+fn batch(n: u16, compression: Compression) -> Result<Bytes> {
     let mut builder = BatchBuilder::new(Limits::DEFAULT);
     for record in records_before(n)..records_before(n + 1) {
         // Timestamps grow, but not from each record to the next.
@@ -73,7 +74,7 @@ fn batch(n: u16) -> Result<Bytes> {
     let base_sequence = if n.is_multiple_of(2) { records_before(n) - n / 2 } else { n / 2 };
     let id = FIRST_PRODUCER + i64::from(n % 2);
     let producer = ProducerFields { id, epoch: 0, base_sequence: base_sequence.into() };
-    Ok(builder.finish(Compression::None, Some(producer))?)
+    Ok(builder.finish(compression, Some(producer))?)
 }
 
 fn placed(base_offset: i64, batch: &Bytes) -> RecordBatch {
@@ -149,7 +150,7 @@ pub(crate) fn write(kafka: &mut Kafka<impl Read + Write>, logs: &mut [Log], coun
     for _ in 0..count {
         let mut batches = Vec::new();
         for log in &*logs {
-            batches.push((log.topic.as_str(), batch(log.batches.len().try_into()?)?));
+            batches.push((log.topic.as_str(), batch(log.batches.len().try_into()?, log.compression)?));
         }
         let offsets = produce(kafka, &batches)?;
         let written: Vec<_> =
@@ -164,13 +165,19 @@ pub(crate) fn write(kafka: &mut Kafka<impl Read + Write>, logs: &mut [Log], coun
 impl Log {
     /// A log that got `count` batches and nothing else.
     pub(crate) fn with(topic: &str, count: u16) -> Result<Self> {
-        let batches = (0..count).map(|n| Ok(placed(records_before(n).into(), &batch(n)?)));
-        Ok(Self { topic: topic.to_owned(), batches: batches.collect::<Result<_>>()? })
+        let compression = Compression::None;
+        let batches = (0..count).map(|n| Ok(placed(records_before(n).into(), &batch(n, compression)?)));
+        Ok(Self { topic: topic.to_owned(), batches: batches.collect::<Result<_>>()?, compression })
+    }
+
+    /// The same log, whose further batches are compressed with lz4.
+    pub(crate) fn compressed(self) -> Self {
+        Self { compression: Compression::Lz4, ..self }
     }
 
     /// The same log from batch `n` on.
     pub(crate) fn from(&self, n: usize) -> Self {
-        Self { topic: self.topic.clone(), batches: self.batches[n..].to_vec() }
+        Self { topic: self.topic.clone(), batches: self.batches[n..].to_vec(), compression: self.compression }
     }
 
     pub(crate) fn start(&self) -> i64 {

@@ -34,6 +34,7 @@ fn every_reader_gets_what_was_written_before_it_was_packed() -> Result<()> {
         scene.create("compacted", "")?,
         scene.create("mixed", "")?,
         scene.create("jobs", "")?,
+        scene.create("compressed", "")?.compressed(),
     ];
     scene.members.ok("queue create jobs --topic jobs --lease 1h --dead-letter jobs-dead")?;
 
@@ -48,7 +49,7 @@ fn every_reader_gets_what_was_written_before_it_was_packed() -> Result<()> {
     let (_producer, open) = begin_transaction(&scene, "open")?;
     scene.write(&mut logs, SERIES)?;
 
-    scene.pack(&BOOKIES[..2], 5 * 4 * SERIES)?;
+    scene.pack(&BOOKIES[..2], 6 * 4 * SERIES)?;
     assert_eq!(scene.members.figure(BOOKIES[2], "packed_entries_total")?, 0.0);
     scene.crash_broker()?;
     scene.check(&logs[..3])?;
@@ -57,7 +58,8 @@ fn every_reader_gets_what_was_written_before_it_was_packed() -> Result<()> {
     // From here on, every replica that can be read is packed.
     scene.members.stop(&BOOKIES[2..])?;
     scene.restart_broker()?;
-    let [plain, unmerged, compacted, mixed, jobs] = &mut logs;
+    let [plain, unmerged, compacted, mixed, jobs, compressed] = &mut logs;
+    check_compressed(&scene, compressed)?;
     check_fetches(&scene, plain)?;
     check_lookups_by_time(&scene, plain)?;
     unmerged.check_batches(&mut scene.connect()?, CONSUMER)?;
@@ -119,6 +121,16 @@ fn check_fetches(scene: &Scene, log: &Log) -> Result<()> {
     let printed = scene.members.ok("consume plain --until-end -o %o/%T/%k/%v")?;
     let lines: Vec<String> = printed.lines().map(str::to_owned).collect();
     same(&lines, &log.records()?.iter().map(line).collect::<Vec<_>>())
+}
+
+/// Every reader gets compressed batches as they were written.
+fn check_compressed(scene: &Scene, log: &mut Log) -> Result<()> {
+    let mut kafka = scene.connect()?;
+    log.check_batches(&mut kafka, CONSUMER)?;
+    log.from(INSIDE).check_batches(&mut kafka, CONSUMER)?;
+    log.check_batches(&mut kafka, Reader { max_bytes: 10_000, ..CONSUMER })?;
+    check_lookups_by_time(scene, log)?;
+    check_retries(scene, log)
 }
 
 fn check_lookups_by_time(scene: &Scene, log: &Log) -> Result<()> {

@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
 use tidemill_client::{
-    Client, HeaderRef, NotDelivered, Producer, ProducerConfig, ProducerError, SendRecord, TopicHandle,
+    Client, Compression, HeaderRef, NotDelivered, Producer, ProducerConfig, ProducerError, SendRecord,
+    TopicHandle,
 };
 use tidemill_history::{Id, Outcome, Sent};
 use tokio::{task::JoinSet, time::Instant};
@@ -23,6 +24,8 @@ pub struct Pace {
     pub pause: Duration,
     /// How long it tries before it gives a record up.
     pub patience: Duration,
+    /// Whether it compresses the batches of odd partitions with lz4.
+    pub compresses: bool,
 }
 
 /// How a producer tries; the outcome of what it gives up it asks for half as long.
@@ -59,9 +62,20 @@ pub async fn produce(
     written: Written,
     trace: Trace,
 ) -> Result<()> {
-    let producer = Arc::new(client.producer(trying(pace.patience)).await?);
-    let handle = producer.topic(topic.name).await?;
-    let writer = Writer { producer: producer.clone(), handle, topic: &topic, written, trace };
+    let (plain, mut writers) = (trying(pace.patience), Vec::new());
+    let compressed =
+        pace.compresses.then(|| ProducerConfig { compression: Compression::Lz4, ..trying(pace.patience) });
+    for config in [plain].into_iter().chain(compressed) {
+        let producer = Arc::new(client.producer(config).await?);
+        let handle = producer.topic(topic.name).await?;
+        writers.push(Writer {
+            producer,
+            handle,
+            topic: &topic,
+            written: written.clone(),
+            trace: trace.clone(),
+        });
+    }
     let mut open = JoinSet::new();
     for sequence in 0u32.. {
         tokio::select! {
@@ -79,13 +93,16 @@ pub async fn produce(
             sequence.wrapping_add(index).into()
         };
         let partition = u32::try_from(turn % u64::from(topic.partitions)).unwrap_or(0);
+        let writer = &writers[partition as usize % writers.len()];
         writer.written.lock().push(Sent { partition, sent_ns: ns(), outcome: Outcome::Unknown });
         if !writer.send(id, partition, &mut open).await {
             break;
         }
     }
     while open.join_next().await.is_some() {}
-    producer.close().await;
+    for writer in &writers {
+        writer.producer.close().await;
+    }
     Ok(())
 }
 

@@ -66,7 +66,7 @@ impl Load {
         self.producers.spawn(load::produce(
             client.clone(),
             (self.topic.clone(), index),
-            Pace { pause, patience: PATIENCE },
+            Pace { pause, patience: PATIENCE, compresses: false },
             stop,
             written.clone(),
             self.trace.clone(),

@@ -14,7 +14,8 @@ use crate::{
     settle::ALIVE_WITHIN,
 };
 
-const PACE: Pace = Pace { pause: Duration::from_millis(600), patience: Duration::from_secs(20) };
+const PACE: Pace =
+    Pace { pause: Duration::from_millis(600), patience: Duration::from_secs(20), compresses: false };
 /// A read that gets nothing for so long reports what it has.
 const READ_PATIENCE: Duration = Duration::from_secs(2);
 

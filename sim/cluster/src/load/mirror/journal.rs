@@ -20,7 +20,8 @@ use crate::{
     trace::Trace,
 };
 
-const PACE: Pace = Pace { pause: Duration::from_millis(150), patience: Duration::from_secs(20) };
+const PACE: Pace =
+    Pace { pause: Duration::from_millis(150), patience: Duration::from_secs(20), compresses: false };
 const TRANSACTION_PAUSE: Duration = Duration::from_millis(400);
 
 pub(super) struct Journal {
