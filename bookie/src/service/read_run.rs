@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::{Stream, stream};
 use tidemill_proto::bookie::{ReadRunRequest, ReadRunResponse};
 use tidemill_storage::{Engine, ReadMode, RunOutcome};
-use tidemill_types::{EntryId, PackedRun};
+use tidemill_types::{EntryId, UnverifiedRun};
 use tokio::sync::mpsc::{self, Sender};
 use tonic::Status;
 
@@ -18,6 +18,13 @@ use super::{
 use crate::{connection::Budgets, shared::Core};
 
 type Response = InFlight<ReadRunResponse>;
+
+/// What the caller accepts.
+#[derive(Clone, Copy)]
+struct Accepts {
+    blocks: bool,
+    unverified: bool,
+}
 
 /// Starts the read. A request for another bookie, or for one that is not ready, gets an empty response.
 pub(super) fn start(
@@ -35,9 +42,10 @@ pub(super) fn start(
     let (caller, mut responses) = mpsc::channel(1);
     if let Ok(serving) = core.gate(read.identity.as_ref()) {
         let budgets = budgets.one_of(request.connections);
+        let accepts = Accepts { blocks: request.blocks, unverified: request.unverified };
         let owner = core.clone();
         core.sup.spawn_until_stop("read", async move {
-            run(&owner, &serving.engine, plan, request.blocks, &budgets, &caller).await;
+            run(&owner, &serving.engine, plan, accepts, &budgets, &caller).await;
         });
     }
     Ok(stream::poll_fn(move |cx| responses.poll_recv(cx)))
@@ -47,21 +55,20 @@ async fn run(
     core: &Core,
     engine: &Engine,
     mut plan: Plan,
-    blocks: bool,
+    accepts: Accepts,
     budgets: &Budgets,
     caller: &Sender<Response>,
 ) {
     let mut wait = Wait::new(caller, plan.is_bulk());
     loop {
-        let make = || part(core, engine, plan, blocks, &wait);
+        let make = || part(core, engine, plan, accepts, &wait);
         let Some((outcome, permit)) = wait.build(budgets, MESSAGE_BYTES, make).await else { return };
         let RunOutcome { run, is_interrupted } = outcome;
         let Some(end) = run.end() else { return };
         let bytes = run.size();
-        let (items, stored) =
-            run.iter().fold((0, 0), |(items, sum), item| (items + 1, sum + item.bytes().len()));
+        let (items, stored) = run.item_sizes().fold((0, 0), |(items, sum), size| (items + 1, sum + size));
         let mean_item = bytes / items;
-        core.counters.reads.inc_by(run.len() as u64);
+        core.counters.reads.inc_by(run.entries() as u64);
         core.counters.read_bytes.inc_by(stored as u64);
         let mut permit = Some(permit);
         let mut pieces = run.into_pieces().into_iter().peekable();
@@ -87,9 +94,9 @@ async fn part(
     core: &Core,
     engine: &Engine,
     plan: Plan,
-    blocks: bool,
+    accepts: Accepts,
     wait: &Wait<'_, Response>,
-) -> Option<(RunOutcome<PackedRun>, usize)> {
+) -> Option<(RunOutcome<UnverifiedRun>, usize)> {
     let first = EntryId(plan.first);
     let entries = usize::try_from(plan.last - plan.first + 1).unwrap_or(usize::MAX);
     let bytes = plan.max_bytes.min(MESSAGE_BYTES);
@@ -97,12 +104,13 @@ async fn part(
     let needs_disk = engine.try_read_cached(plan.ledger, first, ReadMode::Full).is_none();
     let disk = engine.disk_of(plan.ledger).filter(|_| needs_disk);
     let read = move |engine: &Engine, should_stop: &dyn Fn() -> bool| {
-        if blocks {
-            return engine.read_packed_run(plan.ledger, first, entries, bytes, should_stop);
+        if accepts.unverified {
+            engine.read_unverified_run(plan.ledger, first, entries, bytes, accepts.blocks, should_stop)
+        } else if accepts.blocks {
+            engine.read_packed_run(plan.ledger, first, entries, bytes, should_stop).into_unverified()
+        } else {
+            engine.read_run(plan.ledger, first, entries, bytes, should_stop).into_unverified()
         }
-        let RunOutcome { run, is_interrupted } =
-            engine.read_run(plan.ledger, first, entries, bytes, should_stop);
-        RunOutcome { run: run.into(), is_interrupted }
     };
     let outcome = wait.on_disk(core, engine, plan.ledger, disk, read).await?;
     let size = outcome.run.size();

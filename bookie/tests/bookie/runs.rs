@@ -13,7 +13,8 @@ use crate::{
 
 /// The run, after a check that the bookie sent nothing else.
 async fn read_run(bookie: &Bookie, read: ReadRequest) -> EntryRun {
-    let request = ReadRunRequest { read: Some(read.clone()), connections: 2, blocks: false };
+    let request =
+        ReadRunRequest { read: Some(read.clone()), connections: 2, blocks: false, unverified: true };
     let mut stream = bookie.data.clone().read_run(request).await.unwrap().into_inner();
     let mut pieces = Vec::new();
     while let Some(message) = soon("a run", stream.message()).await.unwrap() {
@@ -96,7 +97,7 @@ async fn a_run_never_denies_or_fences() {
         let refused = bookie
             .data
             .clone()
-            .read_run(ReadRunRequest { read, connections: 0, blocks: false })
+            .read_run(ReadRunRequest { read, connections: 0, blocks: false, unverified: false })
             .await
             .unwrap_err();
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");

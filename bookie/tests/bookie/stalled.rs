@@ -49,7 +49,7 @@ async fn answers_that_wait_in_the_transport_count_against_the_budget() {
 async fn runs_that_wait_in_the_transport_count_against_the_budget() {
     let (quorum, disks) = (Quorum::start().await, Disks::new(1));
     let (bookie, _broker, request) = with_an_entry(&quorum, &disks).await;
-    let run = ReadRunRequest { read: Some(request.clone()), connections: 1, blocks: false };
+    let run = ReadRunRequest { read: Some(request.clone()), connections: 1, blocks: false, unverified: true };
     let mut calls = Vec::new();
     for _ in 0..500 {
         calls.push(bookie.data.clone().read_run(run.clone()).await.unwrap());

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use tidemill_pack::{UNPACKED_OVERHEAD, entries_of, within};
 use tidemill_runtime::io::File;
-use tidemill_types::{EntryId, EntryRun, PackedRun};
+use tidemill_types::{EntryId, EntryRun, PackedRun, RunPiece, UnverifiedRun};
 
 use crate::{
     format::index::Place,
@@ -32,30 +32,77 @@ pub struct RunOutcome<R = EntryRun> {
     pub is_interrupted: bool,
 }
 
+impl<R: Into<UnverifiedRun>> RunOutcome<R> {
+    /// The same outcome, for a caller that only sends the run on.
+    #[must_use]
+    pub fn into_unverified(self) -> RunOutcome<UnverifiedRun> {
+        RunOutcome { run: self.run.into(), is_interrupted: self.is_interrupted }
+    }
+}
+
+/// The bytes of a run as they are stored. Nothing about them is verified.
+struct Stored {
+    pieces: Vec<RunPiece>,
+    /// The last entry that is wanted of them.
+    last: EntryId,
+    /// Whether the caller has ended the read early.
+    is_stopped: bool,
+    /// Whether the entry after `last` was wanted, and was not found.
+    is_next_missing: bool,
+}
+
+impl Stored {
+    fn verify(self, wanted: Wanted<'_>) -> RunOutcome<PackedRun> {
+        let run = PackedRun::verify_overlapping(wanted.ledger, wanted.first, self.last, self.pieces);
+        let is_short = run.end().is_none_or(|end| end <= self.last);
+        let is_interrupted = run.is_empty() || (!self.is_stopped && (is_short || self.is_next_missing));
+        RunOutcome { run, is_interrupted }
+    }
+
+    fn into_entries(self, wanted: Wanted<'_>) -> RunOutcome {
+        let last = self.last;
+        let stored = self.verify(wanted);
+        let end = stored.run.end();
+        let run = entries_of(stored.run, wanted.first, last, wanted.max_bytes);
+        RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+    }
+
+    fn into_packed(self, wanted: Wanted<'_>) -> RunOutcome<PackedRun> {
+        let last = self.last;
+        let stored = self.verify(wanted);
+        let end = stored.run.end();
+        let run = within(stored.run, wanted.ledger, wanted.first, last);
+        RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+    }
+}
+
 /// Reads a run, and unpacks its blocks.
 pub(crate) fn read(shared: &Shared, wanted: Wanted<'_>) -> RunOutcome {
-    let (stored, last) = read_stored(shared, wanted, UNPACKED_OVERHEAD);
-    let end = stored.run.end();
-    let run = entries_of(stored.run, wanted.first, last, wanted.max_bytes);
-    RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+    read_stored(shared, wanted, UNPACKED_OVERHEAD).into_entries(wanted)
 }
 
 /// Reads a run, and unpacks only a block that is partly wanted.
 pub(crate) fn read_packed(shared: &Shared, wanted: Wanted<'_>) -> RunOutcome<PackedRun> {
-    let (stored, last) = read_stored(shared, wanted, 0);
-    let end = stored.run.end();
-    let run = within(stored.run, wanted.ledger, wanted.first, last);
-    RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+    read_stored(shared, wanted, 0).into_packed(wanted)
 }
 
-/// Reads a run as it is stored, and also returns the last entry that is wanted of it. A segment holds what many ledgers wrote, so the
-/// run may be scattered. Unless it is read in bulk, the disk is told of all its parts before the first is read, and of as many after
-/// them, where the reader will continue.
-fn read_stored(
+/// Skips the checksums if the stored bytes can be sent as they are. A run that must be unpacked or cut is verified first.
+pub(crate) fn read_unverified(
     shared: &Shared,
     wanted: Wanted<'_>,
-    packed_entry_bytes: usize,
-) -> (RunOutcome<PackedRun>, EntryId) {
+    allows_blocks: bool,
+) -> RunOutcome<UnverifiedRun> {
+    let stored = read_stored(shared, wanted, if allows_blocks { 0 } else { UNPACKED_OVERHEAD });
+    match UnverifiedRun::exactly(wanted.ledger, wanted.first, stored.last, allows_blocks, &stored.pieces) {
+        Some(run) => RunOutcome { run, is_interrupted: stored.is_next_missing },
+        None if allows_blocks => stored.into_packed(wanted).into_unverified(),
+        None => stored.into_entries(wanted).into_unverified(),
+    }
+}
+
+/// Reads a run as it is stored. A segment holds what many ledgers wrote, so the run may be scattered. Unless it is read in bulk, the
+/// disk is told of all its parts before the first is read, and of as many after them, where the reader will continue.
+fn read_stored(shared: &Shared, wanted: Wanted<'_>, packed_entry_bytes: usize) -> Stored {
     let plan = Plan::new(shared, wanted, packed_entry_bytes);
     let bulk = read_bulk(&plan);
     let is_bulk = bulk.is_some();
@@ -90,11 +137,8 @@ fn read_stored(
             break;
         }
     }
-    let last = EntryId(plan.next - 1);
-    let run = PackedRun::verify_overlapping(wanted.ledger, wanted.first, last, buffer.finish());
-    let is_short = run.end().is_none_or(|end| end <= last);
-    let is_interrupted = run.is_empty() || (!is_stopped && (is_short || plan.end == End::NotFound));
-    (RunOutcome { run, is_interrupted }, last)
+    let is_next_missing = plan.end == End::NotFound;
+    Stored { pieces: buffer.finish(), last: EntryId(plan.next - 1), is_stopped, is_next_missing }
 }
 
 fn capacity(plan: &Plan, is_bulk: bool) -> usize {

@@ -3,13 +3,15 @@
 mod packed;
 #[cfg(test)]
 mod tests;
+mod unverified;
 mod writer;
 
 use bytes::Bytes;
 
-use self::packed::Blocks;
+use self::packed::{Blocks, Checksums};
 pub use self::{
     packed::{PackedRun, RunItem},
+    unverified::UnverifiedRun,
     writer::RunWriter,
 };
 use crate::{Entry, EntryHeader, EntryId, LedgerId, entry::HEADER_LEN};
@@ -59,7 +61,7 @@ impl EntryRun {
         last: EntryId,
         pieces: impl IntoIterator<Item = RunPiece>,
     ) -> Self {
-        Self(PackedRun::take(ledger, first, last, Blocks::None, &mut pieces.into_iter()))
+        Self(PackedRun::take(ledger, first, last, Blocks::None, Checksums::Verify, &mut pieces.into_iter()))
     }
 
     /// The number of entries.

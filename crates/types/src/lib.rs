@@ -66,7 +66,7 @@ pub mod zone_swaps;
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};
 pub use entry::{Body, Entry, EntryError, EntryHeader};
-pub use entry_run::{EntryRun, EntryView, PackedRun, RunCursor, RunItem, RunPiece, RunWriter};
+pub use entry_run::{EntryRun, EntryView, PackedRun, RunCursor, RunItem, RunPiece, RunWriter, UnverifiedRun};
 pub use error::{ErrorCode, StatusClass};
 pub use field_error::FieldError;
 pub use filter::{InvalidFilter, RecordFilter};

@@ -40,7 +40,8 @@ pub(super) fn packed(
     })
 }
 
-/// Only [`Transport::read`] can deny an entry, so it is asked whenever there is no run.
+/// Only [`Transport::read`] can deny an entry, and only there does a bookie find damage and have it repaired. So it is asked whenever
+/// there is no run with an intact first entry. A run ends before later damage, with which the reader's next request begins.
 fn run<T: Send + 'static>(
     transport: Arc<dyn Transport>,
     target: Target,
@@ -48,17 +49,19 @@ fn run<T: Send + 'static>(
     check: Check<T>,
 ) -> BoxFuture<'static, Received<T>> {
     async move {
+        let mut rejected_bytes = 0;
         if spec.last > spec.first {
-            match transport.read_run(target.clone(), spec).await {
-                Ok(pieces) if pieces.is_empty() => {}
-                Ok(pieces) => return verify(spec, pieces, check),
+            match transport.read_run(target.clone(), spec).await.map(|pieces| verify(spec, pieces, check)) {
+                Ok(intact @ (ReadAnswer::Found(_), _)) => return intact,
+                Ok((_, bytes)) => rejected_bytes = bytes,
                 Err(why) => return (ReadAnswer::Unknown(why), 0),
             }
         }
-        match found(spec, transport.read(target, spec).await) {
+        let (answer, bytes) = match found(spec, transport.read(target, spec).await) {
             Ok(entries) => verify(spec, entries.into_iter().map(RunPiece::from).collect(), check),
             Err(answer) => (answer, 0),
-        }
+        };
+        (answer, rejected_bytes + bytes)
     }
     .boxed()
 }

@@ -151,8 +151,9 @@ pub trait Transport: Send + Sync + 'static {
     /// Reads entries, apart from the adds. Answers come in order of entries; the first is about `first`.
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>>;
 
-    /// Reads whole entries from `spec.first` on into a few buffers, which are not verified yet. No buffer means that the caller
-    /// must use [`Self::read`]: the bookie cannot send the first entry, or the read is left to a batch.
+    /// Reads whole entries from `spec.first` on into a few buffers, which even the bookie may not have verified. No buffer means
+    /// that the caller must use [`Self::read`]: the bookie cannot send the first entry, or the read is left to a batch. If the first
+    /// entry fails its checksum, [`Self::read`] makes the bookie check it.
     fn read_run(
         &self,
         _target: Target,

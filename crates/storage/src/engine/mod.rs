@@ -269,6 +269,23 @@ impl Engine {
         crate::wave::read(&self.shared, wanted)
     }
 
+    /// As [`Self::read_run`], or with `allows_blocks` as [`Self::read_packed_run`], but the run may hold damaged bytes. Its reader MUST
+    /// verify it, and request an entry that fails through [`Self::read_range`], which records the damage.
+    #[must_use]
+    pub fn read_unverified_run(
+        &self,
+        ledger: LedgerId,
+        first: EntryId,
+        max_entries: usize,
+        max_bytes: usize,
+        allows_blocks: bool,
+        should_stop: &dyn Fn() -> bool,
+    ) -> crate::RunOutcome<tidemill_types::UnverifiedRun> {
+        let entry_overhead = crate::format::record::RECORD_HEAD;
+        let wanted = Wanted { ledger, first, max_entries, max_bytes, entry_overhead, should_stop };
+        crate::wave::read_unverified(&self.shared, wanted, allows_blocks)
+    }
+
     /// As [`Self::read_run`], but blocks that have only wanted entries stay packed.
     #[must_use]
     pub fn read_packed_run(

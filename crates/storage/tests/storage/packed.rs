@@ -192,6 +192,27 @@ fn a_block_is_sent_only_if_all_of_it_is_wanted() {
 }
 
 #[test]
+fn an_unverified_run_of_intact_blocks_equals_the_verified_one() {
+    let (bench, engine, _) = packed();
+    let (ledger, second) = (LedgerId(1), block_of(&bench, 1, 0).2.contents.last().0 + 1);
+    for (first, count) in
+        [(0, 700), (0, 800), (0, usize::try_from(second).unwrap() + 5), (9, 691), (second, 5)]
+    {
+        let first = EntryId(first);
+        for allows_blocks in [false, true] {
+            let verified = if allows_blocks {
+                engine.read_packed_run(ledger, first, count, 1 << 20, &|| false).into_unverified()
+            } else {
+                engine.read_run(ledger, first, count, 1 << 20, &|| false).into_unverified()
+            };
+            let found = engine.read_unverified_run(ledger, first, count, 1 << 20, allows_blocks, &|| false);
+            assert_eq!(found.is_interrupted, verified.is_interrupted);
+            assert!(found.run.into_pieces() == verified.run.into_pieces(), "{count} from {first:?}");
+        }
+    }
+}
+
+#[test]
 fn a_damaged_block_costs_exactly_its_entries_and_is_repaired() {
     // In the magic number, the first entry's ID, the checksum, the side table and the batch.
     for (n, byte) in [0, 23, 50, 200, 30_000].into_iter().enumerate() {

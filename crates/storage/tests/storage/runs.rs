@@ -6,7 +6,7 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 use tidemill_storage::*;
-use tidemill_types::{EntryId, LedgerId};
+use tidemill_types::{EntryId, EntryRun, LedgerId};
 
 use crate::{
     common::*,
@@ -100,6 +100,23 @@ fn a_run_ends_before_a_flipped_bit_until_the_entry_is_repaired() {
         assert_run(&engine, 0..60);
         assert_run(&restart(&bench, engine), 0..60);
     }
+}
+
+#[test]
+fn an_unverified_run_holds_the_damage_and_a_checked_read_records_it() {
+    let bench = bench();
+    let (engine, _) = bench.boot();
+    write(&engine, 1..=12, 0..60, LEN);
+    let engine = restart(&bench, engine);
+    damage(&bench, LEDGER, 40);
+    let ledger = LedgerId(LEDGER);
+    let outcome = engine.read_unverified_run(ledger, EntryId(0), 100, 1 << 20, false, &|| false);
+    assert_eq!((outcome.run.entries(), outcome.is_interrupted), (60, true));
+    assert_eq!(EntryRun::verify(ledger, EntryId(0), EntryId(99), outcome.run.into_pieces()).len(), 40);
+    assert_eq!((engine.stats().corrupt_reads, engine.damaged().len()), (0, 0));
+    let checked = engine.read_range(ledger, EntryId(40), 20, 1 << 20, ReadMode::Full);
+    assert_eq!(checked, [(EntryId(40), ReadOutcome::Corrupt)]);
+    assert_eq!((engine.stats().corrupt_reads, engine.damaged().len()), (1, 1));
 }
 
 /// Runs `meanwhile` between two reads from the disk. The entries are so far apart that each needs its own.

@@ -73,6 +73,14 @@ pub(super) enum Blocks {
     Overlapping,
 }
 
+/// Whether a run's checksums are computed.
+#[derive(Clone, Copy)]
+pub(super) enum Checksums {
+    Verify,
+    /// Only for an [`super::UnverifiedRun`].
+    Skip,
+}
+
 impl PackedRun {
     /// As [`EntryRun::verify`], with blocks. The run ends before a block that has an entry outside `first..=last`, because such
     /// an entry may never have been acknowledged.
@@ -83,7 +91,7 @@ impl PackedRun {
         last: EntryId,
         pieces: impl IntoIterator<Item = RunPiece>,
     ) -> Self {
-        Self::take(ledger, first, last, Blocks::Within, &mut pieces.into_iter())
+        Self::take(ledger, first, last, Blocks::Within, Checksums::Verify, &mut pieces.into_iter())
     }
 
     /// As [`Self::verify`], but its first block may begin before `first`, and its last may end after `last`.
@@ -94,7 +102,7 @@ impl PackedRun {
         last: EntryId,
         pieces: impl IntoIterator<Item = RunPiece>,
     ) -> Self {
-        Self::take(ledger, first, last, Blocks::Overlapping, &mut pieces.into_iter())
+        Self::take(ledger, first, last, Blocks::Overlapping, Checksums::Verify, &mut pieces.into_iter())
     }
 
     pub(super) fn take(
@@ -102,6 +110,7 @@ impl PackedRun {
         first: EntryId,
         last: EntryId,
         blocks: Blocks,
+        checksums: Checksums,
         pieces: &mut dyn Iterator<Item = RunPiece>,
     ) -> Self {
         let mut run = Self::default();
@@ -115,7 +124,10 @@ impl PackedRun {
                 if let Ok(header) = EntryHeader::parse(rest)
                     && header.ledger == ledger
                     && header.entry == next
-                    && header.check_entry(rest).is_ok()
+                    && match checksums {
+                        Checksums::Verify => header.check_entry(rest).is_ok(),
+                        Checksums::Skip => header.total_len() <= rest.len(),
+                    }
                 {
                     end = start + header.total_len();
                     next = EntryId(next.0.wrapping_add(1));
@@ -127,7 +139,10 @@ impl PackedRun {
                         Blocks::Within => header.contents.first == next && header.contents.last() <= last,
                         Blocks::Overlapping => header.contents.first == next || run.is_empty(),
                     }
-                    && header.is_intact(rest)
+                    && match checksums {
+                        Checksums::Verify => header.is_intact(rest),
+                        Checksums::Skip => header.total_len() <= rest.len(),
+                    }
                 {
                     end = start + header.total_len();
                     next = header.contents.last().next();

@@ -55,6 +55,26 @@ fn a_run_ends_before_anything_but_its_next_entry() {
 }
 
 #[test]
+fn an_unverified_run_needs_every_header_and_no_checksum() {
+    let exactly = |pieces: &[RunPiece]| UnverifiedRun::exactly(LEDGER, EntryId(3), EntryId(5), true, pieces);
+    let good = piece(&entries(3..6), 8);
+    let mut flipped = good.bytes.to_vec();
+    *flipped.last_mut().unwrap() ^= 1;
+    let damaged = [RunPiece { bytes: flipped.into(), gap: 8 }];
+    let sent = exactly(&damaged).unwrap().into_pieces();
+    assert_eq!(sent, damaged);
+    assert_eq!(verify(sent).to_entries(), entries(3..5));
+    for pieces in [
+        vec![],
+        vec![piece(&entries(3..5), 8)],
+        vec![piece(&entries(3..5), 8), piece(&[entry(LedgerId(8), 5)], 8)],
+        vec![RunPiece { bytes: good.bytes.slice(..good.bytes.len() - 1), gap: 8 }],
+    ] {
+        assert!(exactly(&pieces).is_none(), "{pieces:?}");
+    }
+}
+
+#[test]
 fn a_flipped_bit_ends_the_run_before_its_entry_unless_it_is_in_a_gap() {
     let all = entries(3..6);
     let good = piece(&all, 8);

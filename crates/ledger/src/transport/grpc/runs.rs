@@ -65,6 +65,7 @@ impl Runs {
             read: Some(data::request(&target, spec)),
             connections: u32::try_from(self.channels.len()).unwrap_or(u32::MAX),
             blocks: spec.blocks,
+            unverified: true,
         };
         let mut pieces = Vec::new();
         match receive(self.channels[slot.index].clone(), request, spec.max_bytes as usize, &mut pieces).await

@@ -7,7 +7,7 @@ use tidemill_types::{EntryId, LedgerId, meta::Command};
 
 use super::{
     World, append,
-    shelf::Disks,
+    shelf::{Bookie, Disks},
     wait::{soon, until},
 };
 
@@ -64,4 +64,36 @@ async fn a_ledger_with_a_changed_ensemble_is_read_although_its_replicas_are_dama
             next = next.next();
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_rejects_damage_and_makes_each_bookie_check_it() {
+    let mut w = World::new(3).await;
+    let writer = w.client.open_writer(w.create(&[0, 1, 2]).await);
+    append(&writer, 50).await;
+    let has_all = |bookie: &Bookie| bookie.metric("entries_total") >= 50.0;
+    until("all replicas", async || w.bookies.iter().flatten().all(has_all).then_some(())).await;
+    let ticket = writer.begin_close().await.unwrap();
+    let epoch = Some(w.home.1);
+    soon("the close", ticket.commit(0, |close| Command::Close { close, epoch })).await.unwrap();
+    for n in 0..3 {
+        w.stop(n).await;
+        assert!(flip(&w.disks[n], writer.ledger(), 30));
+    }
+    for n in 0..3 {
+        w.start(n).await;
+    }
+    let reader = w.client.reader(w.meta.ledger(writer.ledger()).await.unwrap().unwrap());
+    let read = async |first| reader.read_range(EntryId(first), EntryId(49), 1 << 20).await;
+    let mut next = EntryId(0);
+    while next < EntryId(30) {
+        next = until("a run", async || read(next.0).await.ok()).await.end().unwrap();
+    }
+    assert_eq!(next, EntryId(30));
+    let has_checked = |bookie: &Bookie| bookie.metric("corrupt_reads_total") > 0.0;
+    until("the checks", async || {
+        assert!(read(30).await.is_err());
+        w.bookies.iter().flatten().all(has_checked).then_some(())
+    })
+    .await;
 }
