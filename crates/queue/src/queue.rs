@@ -70,6 +70,26 @@ impl Queue {
         options: &Options,
         now: Now,
     ) -> Vec<(PartitionId, Grant)> {
+        self.lease(request, true, options, now)
+    }
+
+    /// [`Self::receive`], but it stops before a message that must be leased alone.
+    pub fn receive_except_isolated(
+        &mut self,
+        request: GrantRequest,
+        options: &Options,
+        now: Now,
+    ) -> Vec<(PartitionId, Grant)> {
+        self.lease(request, false, options, now)
+    }
+
+    fn lease(
+        &mut self,
+        request: GrantRequest,
+        takes_isolated: bool,
+        options: &Options,
+        now: Now,
+    ) -> Vec<(PartitionId, Grant)> {
         self.advance(options, now);
         self.note_receive(options, now);
         self.end_waiting_receive(request.max);
@@ -85,7 +105,7 @@ impl Queue {
             let sharing = if request.spread_groups { self.ready_fifo_partitions(options) } else { 0 };
             let Some((id, partition)) = self.next_partition(options) else { break };
             let alone = partition.next_goes_alone(options);
-            if alone && !grants.is_empty() {
+            if alone && !(takes_isolated && grants.is_empty()) {
                 // The partition keeps its turn, so the next request begins with this message.
                 self.served = served;
                 break;

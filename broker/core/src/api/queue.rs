@@ -191,6 +191,15 @@ pub struct ReceiveRequest {
     pub spread_groups: bool,
 }
 
+/// How a settlement leases the next messages.
+#[derive(Clone, Debug, Default)]
+pub struct ReceiveNext {
+    /// As [`ReceiveRequest::lease`].
+    pub lease: Option<Duration>,
+    /// As [`ReceiveRequest::attempt_id`].
+    pub attempt_id: Option<String>,
+}
+
 /// The response to a [`ReceiveRequest`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Received {

@@ -12,7 +12,8 @@ use super::{
         GiveBack, GiveUpChosen, GroupReach, GroupUsage, Inspect, LocalHandler, Measure, Needed, NoteRedriven,
         NoteStream, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers,
         ReadSettled, ReadShare, ReadWork, Receive, Redrive, RedriveChosen, RedriveToGroup, ReleaseShare,
-        ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, TopicOffsets, UpdateLink, WriteMove,
+        ResetShare, Settle, SettleAndReceive, SettleShare, StoreRecord, TakeNotices, TopicOffsets,
+        UpdateLink, WriteMove,
     },
     coordinator::{maintain::PurgeScope, redrive::Destination},
     machines::reports::Report,
@@ -33,6 +34,8 @@ handle_requests! {
     }
 
     Settle => |settle| { queues.coordinator().settle(ctx, &queue, settle).await }
+
+    SettleAndReceive => |request| { queues.coordinator().settle_and_receive(ctx, &queue, request).await }
 
     ReadWork => |_| { queues.coordinator().work_report(ctx, &queue).await }
 

@@ -64,10 +64,14 @@ async fn settle_as(
     receipts: Vec<String>,
     settlement: Settlement,
 ) -> Reply<v1::SettleResponse> {
-    RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
-    let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
+    let items = items(receipts, &settlement).map_err(status)?;
     let results = broker.queues().consumers().settle_messages(ctx, SettleRequest { items, ..request }).await;
     reply(results.and_then(|results| queue::settled(&results)))
+}
+
+fn items(receipts: Vec<String>, settlement: &Settlement) -> Result<Vec<(String, Settlement)>, RequestError> {
+    RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS)?;
+    Ok(receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect())
 }
 
 fn error_text(mut text: String) -> Option<String> {
@@ -114,7 +118,12 @@ impl Queues for QueuesService {
 
     async fn acknowledge(&self, request: Request<v1::AcknowledgeRequest>) -> Reply<v1::SettleResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        settle(broker, &ctx, r.queue, r.receipts, Settlement::Acknowledge).await
+        let Some(next) = r.receive_next else {
+            return settle(broker, &ctx, r.queue, r.receipts, Settlement::Acknowledge).await;
+        };
+        let items = items(r.receipts, &Settlement::Acknowledge).map_err(status)?;
+        let request = SettleRequest { queue: r.queue, items, ..SettleRequest::default() };
+        receive::after_settling(broker, &ctx, request, next).await.map_err(status)
     }
 
     async fn release(&self, request: Request<v1::ReleaseRequest>) -> Reply<v1::SettleResponse> {

@@ -198,6 +198,11 @@ declare_requests! {
     /// Gives the messages at these positions up.
     GiveUpChosen(positions: Vec<Position>) -> Outcomes
     where tag = [31], response_tag = [17], target = Queue(queue), repeatable = true
+
+    /// [`Settle`], which leases up to one message for each lease that it ends in the same write. Requires feature level 20.
+    SettleAndReceive { items: Vec<(Receipt, Action)>, lease_ms: Option<u64>, attempt: u64 }
+        -> (Vec<Result<(), SettleError>>, Received)
+    where tag = [32], response_tag = [26], target = Queue(queue), repeatable = true
 }
 
 declare_requests! {

@@ -94,6 +94,9 @@ fn requests_for_messages_keep_their_bytes() {
         [29, 1, b'w', 7, 1]
     );
     assert_eq!(operation(ReadWork), [28]);
+    let items = vec![(parsed(&[8, 5, 21, 6]), Action::Acknowledge)];
+    let settle_and_receive = SettleAndReceive { items, lease_ms: Some(4), attempt: 7 };
+    assert_eq!(operation(settle_and_receive), [32, 1, 8, 5, 21, 6, 0, 1, 4, 7]);
     assert_eq!(operation(Peek(5)), [7, 5]);
     assert_eq!(operation(GiveBack(6)), [26, 6]);
     assert_eq!(operation(Put { id: 9, records: records() }), [&[11, 9], RECORDS].concat());
@@ -242,6 +245,8 @@ fn responses_with_messages_keep_their_bytes() {
         assert_eq!((message.offset, message.sent_ms, message.first_received_ms), (Offset(21), 10, 11));
         assert_eq!((received.lease, received.read_error), (Duration::from_secs(30), None));
     }
+    let (results, next) = response::<SettleAndReceive>(&[&[1, 26, 1, 0], &released[2..]].concat());
+    assert_eq!((results, next.messages.len()), (vec![Ok(())], 1));
     // A read error only adds bytes to the end.
     let failed = response::<Receive>(&[&released[..], &[1, 1, b'x']].concat());
     assert_eq!(failed.read_error.as_deref(), Some("x"));

@@ -14,6 +14,7 @@ mod link;
 mod link_task;
 mod presence;
 mod receive;
+mod receive_next;
 mod state;
 mod stream;
 mod unsent;

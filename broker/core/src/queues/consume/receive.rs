@@ -33,6 +33,9 @@ const WAIT_MARGIN: Duration = Duration::from_millis(500);
 /// How long a receive is retried after its wait.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
+/// One result for each item of a request.
+pub(super) type Outcomes = Vec<Result<(), RequestError>>;
+
 /// `fallback_ms` is the delay of a failed message whose release names none.
 fn action(index: usize, settlement: Settlement, fallback_ms: Option<u64>) -> Result<Action, RequestError> {
     let cut = |mut error: String| {
@@ -63,13 +66,20 @@ fn refusal(error: SettleError) -> RequestError {
     }
 }
 
+/// Replaces each success in `checked` with the coordinator's next result.
+pub(super) fn merge(checked: Outcomes, settled: Vec<Result<(), SettleError>>) -> Outcomes {
+    let mut settled = settled.into_iter();
+    let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
+    checked.into_iter().map(|valid| valid.and_then(&mut next)).collect()
+}
+
 /// The queue may have got another topic since the request was authorized.
 fn authorize_messages(ctx: &RequestContext, received: &Received) -> Result<(), RequestError> {
     received.messages.iter().try_for_each(|m| authorize(ctx, Permission::Read, Resource::Topic(&m.topic)))
 }
 
 /// Ties the receipts to the caller.
-fn hand_over(
+pub(super) fn hand_over(
     ctx: &RequestContext,
     queue: &GroupName,
     mut received: Received,
@@ -122,20 +132,14 @@ impl Consumers {
             };
             let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
             let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
-            let is_repeatable = request.attempt_id.is_some();
-            // One user's attempt must not find the leases of another's.
-            let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.catalog.unique_id());
-            if ctx.principal.is_user() {
-                attempt_id = format!("{} {attempt_id}", ctx.principal.name());
-            }
+            let (attempt, mut leases) = self.begin_attempt(ctx, queue.name(), request.attempt_id);
             let receive = Receive {
                 topic,
                 max_messages,
                 max_bytes,
                 wait_ms: 0,
                 lease_ms,
-                // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
-                attempt: stable_hash(attempt_id.as_bytes()),
+                attempt,
                 spread_groups: LastField(request.spread_groups),
             };
             let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
@@ -143,12 +147,6 @@ impl Consumers {
             let attempt = || {
                 let wait_ms = millis(until.saturating_duration_since(Instant::now()));
                 Scoped(queue.name().clone(), Receive { wait_ms, ..receive })
-            };
-            // The caller's retry with the same ID may already have delivered the leases.
-            let mut leases = if is_repeatable {
-                UnsentLeases::default()
-            } else {
-                self.undoer.guard(queue.name(), receive.attempt)
             };
             let response = tokio::select! {
                 biased;
@@ -167,7 +165,31 @@ impl Consumers {
         })
     }
 
-    fn count_received(&self, ctx: &RequestContext, queue: &Definition, messages: &[ReceivedMessage]) {
+    /// Returns the number of a receive's attempt, and what undoes its leases. With that number, a retry after a failover finds
+    /// the leases of the attempt whose response was lost.
+    pub(super) fn begin_attempt(
+        &self,
+        ctx: &RequestContext,
+        queue: &GroupName,
+        id: Option<String>,
+    ) -> (u64, UnsentLeases) {
+        let is_repeatable = id.is_some();
+        // One user's attempt must not find the leases of another's.
+        let mut id = id.unwrap_or_else(|| self.catalog.unique_id());
+        if ctx.principal.is_user() {
+            id = format!("{} {id}", ctx.principal.name());
+        }
+        let attempt = stable_hash(id.as_bytes());
+        // The caller's retry with the same ID may already have delivered the leases.
+        (attempt, if is_repeatable { UnsentLeases::default() } else { self.undoer.guard(queue, attempt) })
+    }
+
+    pub(super) fn count_received(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        messages: &[ReceivedMessage],
+    ) {
         let mut meters = DeliveryMeters::new(&self.catalog, ctx, queue.name());
         for message in messages {
             // The queue may have got another topic during the wait.
@@ -212,46 +234,49 @@ impl Consumers {
         request: SettleRequest,
     ) -> BoxFuture<'a, Result<Vec<Result<(), RequestError>>, RequestError>> {
         Box::pin(async move {
-            ctx.require_queue(Permission::Read, &request.queue)?;
-            RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
-            let queue = self.catalog.find_queue(ctx, &request.queue).await?;
-            authorize_reader(ctx, &queue)?;
-            let fallback_ms = bounded_ms("fallback_delay_ms", request.fallback_delay, MAX_DELAY_MS)?;
-            let fallback_ms =
-                fallback_ms.zip(queue.options.max_fallback_ms).map(|(ms, max_ms)| ms.min(max_ms));
-            let receipts = Receipts::of(self.node.cluster_id(), queue.name());
-            let (mut items, mut results) = (Vec::new(), Vec::new());
-            for (i, (text, settlement)) in request.items.into_iter().enumerate() {
-                let action = action(i, settlement, fallback_ms)?;
-                let own = receipt::unbound(&ctx.principal, queue.name(), &text);
-                results.push(
-                    own.and_then(|own| receipts.decode(own))
-                        .map(|receipt| items.push((receipt, action)))
-                        .ok_or_else(|| {
-                            let whose = if own.is_none() { " that this user has received" } else { "" };
-                            let why = format!(
-                                "{} is not a receipt of queue {}{whose}",
-                                quoted(&text),
-                                queue.name()
-                            );
-                            RequestError::field(
-                                ErrorCode::InvalidReceipt,
-                                "receipt",
-                                &why,
-                                "a receipt exactly as it was received",
-                            )
-                        }),
-                );
+            let (queue, settle, checked) = self.check_settlements(ctx, request).await?;
+            if settle.items.is_empty() {
+                return Ok(checked);
             }
-            if items.is_empty() {
-                return Ok(results);
-            }
-            let worker = LastField(label(&request.worker, MAX_NAME_BYTES));
-            let settle = Settle { items, visibility_rules: request.visibility_rules, worker };
-            let mut settled = self.calls.call_queue(ctx, queue.name(), settle).await?.into_iter();
-            let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
-            Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
+            Ok(merge(checked, self.calls.call_queue(ctx, queue.name(), settle).await?))
         })
+    }
+
+    /// Returns the queue, the settlements whose receipts are valid, and for each item of the request whether it is among those.
+    pub(super) async fn check_settlements(
+        &self,
+        ctx: &RequestContext,
+        request: SettleRequest,
+    ) -> Result<(Definition, Settle, Outcomes), RequestError> {
+        ctx.require_queue(Permission::Read, &request.queue)?;
+        RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
+        let queue = self.catalog.find_queue(ctx, &request.queue).await?;
+        authorize_reader(ctx, &queue)?;
+        let fallback_ms = bounded_ms("fallback_delay_ms", request.fallback_delay, MAX_DELAY_MS)?;
+        let fallback_ms = fallback_ms.zip(queue.options.max_fallback_ms).map(|(ms, max_ms)| ms.min(max_ms));
+        let receipts = Receipts::of(self.node.cluster_id(), queue.name());
+        let (mut items, mut results) = (Vec::new(), Vec::new());
+        for (i, (text, settlement)) in request.items.into_iter().enumerate() {
+            let action = action(i, settlement, fallback_ms)?;
+            let own = receipt::unbound(&ctx.principal, queue.name(), &text);
+            results.push(
+                own.and_then(|own| receipts.decode(own))
+                    .map(|receipt| items.push((receipt, action)))
+                    .ok_or_else(|| {
+                        let whose = if own.is_none() { " that this user has received" } else { "" };
+                        let why =
+                            format!("{} is not a receipt of queue {}{whose}", quoted(&text), queue.name());
+                        RequestError::field(
+                            ErrorCode::InvalidReceipt,
+                            "receipt",
+                            &why,
+                            "a receipt exactly as it was received",
+                        )
+                    }),
+            );
+        }
+        let worker = LastField(label(&request.worker, MAX_NAME_BYTES));
+        Ok((queue, Settle { items, visibility_rules: request.visibility_rules, worker }, results))
     }
 
     /// Up to `max` of the oldest messages that are not settled, about 3 MiB at most. Nothing is leased or counted, and the

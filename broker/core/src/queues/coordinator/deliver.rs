@@ -64,6 +64,20 @@ impl Drop for Undelivered {
     }
 }
 
+/// How many of the queue's recent messages fit into `max_bytes`, but at least one.
+pub(super) fn fitting(activity: &Activity, max_bytes: u32) -> usize {
+    (max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1)).max(1)
+}
+
+fn count_leases(store: &Store, name: &GroupName) -> u64 {
+    store
+        .queue(name)
+        .into_iter()
+        .flat_map(|queue| queue.partitions.values())
+        .map(|p| p.counts().in_flight)
+        .sum()
+}
+
 /// The result of one attempt to lease messages.
 struct Leasing {
     leases: Undelivered,
@@ -76,9 +90,8 @@ struct Leasing {
 
 impl Leasing {
     fn of(store: &mut Store, activity: Arc<Activity>, options: &Options, receive: Receive, now: Now) -> Self {
-        let fitting = receive.max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1);
         let request = GrantRequest {
-            max: fitting.clamp(1, receive.max_messages.max(1) as usize),
+            max: fitting(&activity, receive.max_bytes).min(receive.max_messages.max(1) as usize),
             lease_ms: receive.lease_ms.unwrap_or(options.lease_ms),
             attempt: receive.attempt,
             spread_groups: receive.spread_groups.0,
@@ -211,7 +224,7 @@ impl Coordinator {
     }
 
     /// Reads the records of leased messages, and undoes the leases of those that do not fit or cannot be read.
-    async fn read_messages(
+    pub(super) async fn read_messages(
         &self,
         ctx: &RequestContext,
         queue: &Definition,
@@ -300,9 +313,21 @@ impl Coordinator {
         &self,
         ctx: &RequestContext,
         name: &GroupName,
-        Settle { items, visibility_rules, worker }: Settle,
+        settle: Settle,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let activity = &self.machines.activity(name, ctx.deadline).await?;
+        Ok(self.settle_then(ctx, activity, settle, |_, _, _| ()).await?.0)
+    }
+
+    /// Settles messages, and runs `then` in the same write. That gets the number of leases which the settlements have ended.
+    pub(super) async fn settle_then<T: Send + 'static>(
+        &self,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        Settle { items, visibility_rules, worker }: Settle,
+        then: impl FnOnce(&mut Store, Now, usize) -> T + Send + 'static,
+    ) -> Result<(Vec<Result<(), SettleError>>, T), RequestError> {
+        let name = &activity.name;
         let options = self.catalog.definition(name)?.options;
         let is_named = !worker.0.is_empty();
         let settled = activity.update(ctx.deadline, move |store, name, now| {
@@ -312,6 +337,7 @@ impl Coordinator {
             if let Some(queue) = store.queue_mut(name) {
                 queue.advance(&options, now);
             }
+            let leases = count_leases(store, name);
             let settle = |(receipt, action): (Receipt, Action)| {
                 let partition = store.partition_mut(name, receipt.partition).ok_or(SettleError::Expired)?;
                 partition.settle((receipt.offset, receipt.token), action, visibility_rules, &options, now)
@@ -320,13 +346,15 @@ impl Coordinator {
             // A repeated request adds no failure.
             let added = failures(store).filter(|all| all.count > earlier);
             let added = added.map(|all| HandlerFailures { count: all.count - earlier, ..all });
-            (results, Moves::of(store, name).if_more_than(before), added)
+            let moves = Moves::of(store, name).if_more_than(before);
+            let ended = usize::try_from(leases.saturating_sub(count_leases(store, name))).unwrap_or(0);
+            (results, moves, added, then(store, now, ended))
         });
-        let (results, moves, failures) = settled.await?;
+        let (results, moves, failures, value) = settled.await?;
         if let Some(failures) = failures {
             self.workers.lock().add_failures((name.clone(), activity.queue_id), worker.0, failures);
         }
         self.mover.finish_moves(ctx, activity, moves).await;
-        Ok(results)
+        Ok((results, value))
     }
 }

@@ -13,6 +13,7 @@ mod length;
 mod links;
 pub(super) mod maintain;
 mod mirrored;
+mod receive_next;
 pub(super) mod redrive;
 mod redrive_group;
 mod redrive_room;

@@ -20,6 +20,10 @@ impl WaitingReceives {
         Waiting(self, max_messages)
     }
 
+    pub(in crate::queues) fn is_empty(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 0
+    }
+
     /// Passes the sum to the queue's state, if it has a length limit.
     pub(in crate::queues) fn report(&self, queue: &mut Queue, options: &Options) {
         if options.has_length_limit() {

@@ -1,11 +1,11 @@
-//! `Receive` and `ReceiveStream`.
+//! `Receive`, `ReceiveStream`, and the messages that `Acknowledge` receives.
 
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     Broker, Patience, RequestContext, RequestError, UnsentLeases, WorkerPresence,
-    api::{QueueOptions, ReceiveRequest, Received},
+    api::{QueueOptions, ReceiveNext, ReceiveRequest, Received, SettleRequest},
 };
 use tidemill_proto::v1;
 use tidemill_types::user::Permission;
@@ -19,6 +19,7 @@ use crate::{
         count,
         error::broken_stream,
         messages::{end_of_stream, status},
+        optional,
         queue::{self, millis},
     },
     service::dispatch::Reply,
@@ -46,6 +47,22 @@ pub(super) async fn once(
         .map_err(status)?;
     let outbox = Outbox::default();
     let response = outbox.respond(broker, ctx, received).await.map_err(status)?;
+    Ok(outbox.into_response(response))
+}
+
+pub(super) async fn after_settling(
+    broker: &Broker,
+    ctx: &RequestContext,
+    request: SettleRequest,
+    next: v1::ReceiveNext,
+) -> Result<Response<v1::SettleResponse>, RequestError> {
+    let next = ReceiveNext { lease: next.lease_ms.map(millis), attempt_id: optional(next.attempt_id) };
+    let (results, received) = broker.queues().consumers().settle_and_receive(ctx, request, next).await?;
+    let (mut response, outbox) = (queue::settled(&results)?, Outbox::default());
+    if let Some(received) = received {
+        // The settlements do not wait for memory. If there is none, the leases are undone.
+        response.next = outbox.respond(broker, ctx, received).now_or_never().and_then(Result::ok);
+    }
     Ok(outbox.into_response(response))
 }
 

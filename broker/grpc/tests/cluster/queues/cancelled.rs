@@ -25,7 +25,7 @@ pub(super) async fn connect(node: &Node) -> (Connection, http::Uri) {
     (Connection(send), format!("http://{}", node.handle.addr()).parse().unwrap())
 }
 
-async fn open_stream(node: &Node, credit: u32) -> Streaming<v1::ReceiveResponse> {
+pub(super) async fn open_stream(node: &Node, credit: u32) -> Streaming<v1::ReceiveResponse> {
     let (connection, origin) = connect(node).await;
     let first = v1::ReceiveStreamRequest { queue: "q".into(), credit, ..Default::default() };
     let requests = stream::iter([first]);

@@ -20,6 +20,7 @@ mod listings;
 mod memory;
 mod mirrors;
 mod own_letters;
+mod receive_next;
 mod redrive;
 mod refusals;
 mod retries;
