@@ -339,7 +339,7 @@ impl Queues {
     /// lost response returns the same leases and costs no delivery.
     pub fn receive_with(&self, mut request: v1::ReceiveRequest) -> Reply<'_, v1::ReceiveResponse> {
         if request.attempt_id.is_empty() {
-            request.attempt_id = format!("{:032x}", rand::random::<u128>());
+            request.attempt_id = new_attempt_id();
         }
         let what = format!("receive from queue {}", request.queue);
         let wait = Duration::from_millis(request.wait_ms.into());
@@ -398,12 +398,40 @@ impl Queues {
                     self.client.call_patiently(&what, rpc!(queues.extend(request)))
                 }
             };
-            let refusal = |r: v1::RefusedReceipt| {
-                (r.index as usize, ClientError::from_item(&what, &r.error.unwrap_or_default()))
-            };
-            Ok(response.await?.refused.into_iter().map(refusal).collect())
+            Ok(refusals(&what, response.await?.refused))
         })
     }
+
+    /// Acknowledges up to 10 000 messages, and leases up to as many new ones in the same write. `lease` replaces the queue's
+    /// lease duration. Returns the refused receipts as [`Self::settle_all`] does, and the new messages.
+    ///
+    /// It waits for no message, and may return none although some are available. Call [`Self::receive`] for those.
+    pub fn acknowledge_and_receive<'a>(
+        &'a self,
+        name: &'a str,
+        receipts: Vec<String>,
+        lease: Option<Duration>,
+    ) -> Reply<'a, (Vec<(usize, ClientError)>, v1::ReceiveResponse)> {
+        Box::pin(async move {
+            let what = format!("settle a message of queue {name}");
+            let next = v1::ReceiveNext { lease_ms: lease.map(millis), attempt_id: new_attempt_id() };
+            let request =
+                v1::AcknowledgeRequest { queue: name.to_owned(), receipts, receive_next: Some(next) };
+            let response = self.client.call_patiently(&what, rpc!(queues.acknowledge(request))).await?;
+            Ok((refusals(&what, response.refused), response.next.unwrap_or_default()))
+        })
+    }
+}
+
+fn new_attempt_id() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}
+
+fn refusals(what: &str, refused: Vec<v1::RefusedReceipt>) -> Vec<(usize, ClientError)> {
+    let refusal = |r: v1::RefusedReceipt| {
+        (r.index as usize, ClientError::from_item(what, &r.error.unwrap_or_default()))
+    };
+    refused.into_iter().map(refusal).collect()
 }
 
 /// Saturates, so that the broker refuses a value that is too large.

@@ -66,6 +66,9 @@ pub struct WorkArgs {
     command: Vec<OsString>,
 }
 
+/// A message and the duration of its lease.
+type Leased = (v1::QueueMessage, Duration);
+
 struct Worker {
     args: WorkArgs,
     queues: Queues,
@@ -87,6 +90,10 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: WorkArgs) -> Result<()
         let worker = Arc::new(Worker { args, queues: client.queues(), stop, kill: now });
         let mut jobs = JoinSet::new();
         let mut result = worker.dispatch(&mut jobs).await;
+        if result.is_err() {
+            // The running jobs must not take further messages.
+            worker.stop.cancel();
+        }
         while let Some(ended) = jobs.join_next().await {
             result = result.and(outcome(ended));
         }
@@ -105,6 +112,14 @@ fn warn(text: &str) {
     output::note(&format!("warning: {}", escape(text)));
 }
 
+fn take_message(received: &mut v1::ReceiveResponse) -> Option<Leased> {
+    Some((received.messages.pop()?, Duration::from_millis(received.lease_ms.into())))
+}
+
+fn warn_unsettled(message: &v1::QueueMessage, error: &ClientError) {
+    warn(&format!("message {} may be delivered again: {error}", message.id));
+}
+
 impl Worker {
     /// Leases one message for each free slot. Taking no more keeps the order of a FIFO group and counts no idle delivery.
     async fn dispatch(self: &Arc<Self>, jobs: &mut JoinSet<Result<(), CliError>>) -> Result<(), CliError> {
@@ -118,9 +133,9 @@ impl Worker {
             }
             match self.stop.run_until_cancelled(self.next()).await {
                 None | Some(Ok(None)) => break,
-                Some(Ok(Some((message, lease)))) => {
+                Some(Ok(Some(leased))) => {
                     left -= 1;
-                    jobs.spawn(self.clone().handle(message, lease));
+                    jobs.spawn(self.clone().work(leased));
                 }
                 Some(Err(e)) if e.retryable => warn(&format!("{e}; retrying")),
                 Some(Err(e)) => return Err(e.into()),
@@ -129,8 +144,8 @@ impl Worker {
         Ok(())
     }
 
-    /// The next message and the duration of its lease, or `None` once the queue is empty with `--until-empty`.
-    async fn next(&self) -> Result<Option<(v1::QueueMessage, Duration)>, ClientError> {
+    /// The next message, or `None` once the queue is empty with `--until-empty`.
+    async fn next(&self) -> Result<Option<Leased>, ClientError> {
         let request = v1::ReceiveRequest {
             queue: self.args.name.clone(),
             wait_ms: millis(if self.args.until_empty { SHORT_WAIT } else { WAIT }),
@@ -140,8 +155,8 @@ impl Worker {
         let mut was_paused = false;
         loop {
             let mut received = self.queues.receive_with(request.clone()).await?;
-            if let Some(message) = received.messages.pop() {
-                return Ok(Some((message, Duration::from_millis(received.lease_ms.into()))));
+            if let Some(leased) = take_message(&mut received) {
+                return Ok(Some(leased));
             }
             if self.args.until_empty
                 && total(&self.queues.describe(&self.args.name).await?.counts.unwrap_or_default()) == 0
@@ -155,7 +170,20 @@ impl Worker {
         }
     }
 
-    async fn handle(self: Arc<Self>, message: v1::QueueMessage, lease: Duration) -> Result<(), CliError> {
+    /// Handles a message, and then those that the acknowledgements bring.
+    async fn work(self: Arc<Self>, mut leased: Leased) -> Result<(), CliError> {
+        while let Some(next) = self.handle(leased).await? {
+            if self.stop.is_cancelled() {
+                self.settle(&next.0, Settlement::Return).await;
+                break;
+            }
+            leased = next;
+        }
+        Ok(())
+    }
+
+    /// Runs the command and settles the message. Returns the next message, if that has leased one.
+    async fn handle(&self, (message, lease): Leased) -> Result<Option<Leased>, CliError> {
         let child = match self.spawn(&message) {
             Ok(child) => child,
             Err(e) => {
@@ -178,6 +206,10 @@ impl Worker {
             never = self.keep_lease(&message, lease) => match never {},
         };
         let settlement = match result {
+            // Only `dispatch` counts the messages for `--max`.
+            Ok(()) if self.args.max.is_none() && !self.stop.is_cancelled() => {
+                return Ok(self.acknowledge_and_receive(&message).await);
+            }
             Ok(()) => Settlement::Acknowledge,
             Err(error) => {
                 let status = error.split(": ").take(2).collect::<Vec<_>>().join(": ");
@@ -186,7 +218,17 @@ impl Worker {
             }
         };
         self.settle(&message, settlement).await;
-        Ok(())
+        Ok(None)
+    }
+
+    async fn acknowledge_and_receive(&self, message: &v1::QueueMessage) -> Option<Leased> {
+        let receipts = vec![message.receipt.clone()];
+        let response = self.queues.acknowledge_and_receive(&self.args.name, receipts, self.args.lease).await;
+        let (refused, mut next) = response.inspect_err(|e| warn_unsettled(message, e)).ok()?;
+        for (_, error) in &refused {
+            warn_unsettled(message, error);
+        }
+        take_message(&mut next)
     }
 
     fn spawn(&self, message: &v1::QueueMessage) -> io::Result<Child> {
@@ -232,7 +274,7 @@ impl Worker {
     /// A failure is only reported: the lease ends by itself, and the message is delivered again.
     async fn settle(&self, message: &v1::QueueMessage, settlement: Settlement) {
         if let Err(e) = self.queues.settle(&self.args.name, &message.receipt, settlement).await {
-            warn(&format!("message {} may be delivered again: {e}", message.id));
+            warn_unsettled(message, &e);
         }
     }
 }
