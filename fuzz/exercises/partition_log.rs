@@ -28,9 +28,10 @@ fn envelope(data: &[u8]) -> bool {
 fn index(data: &[u8]) -> bool {
     let Ok(index) = Index::decode(data) else { return false };
     for n in [i64::MIN, -1, 0, 1, 1 << 20, i64::MAX] {
-        for (low, high) in [index.around_offset(Offset(n)), index.around_time(n)] {
-            assert!(high.is_none_or(|high| low <= high));
-        }
+        let (low, high) = index.around_offset(Offset(n));
+        assert!(high.is_none_or(|high| low <= high));
+        let (low, high) = index.around_time(n, Offset(0));
+        assert!(low.zip(high).is_none_or(|(low, high)| low.entry < high.entry));
     }
     true
 }

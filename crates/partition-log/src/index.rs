@@ -34,14 +34,14 @@ pub struct IndexError(&'static str);
 /// Collects positions while a ledger is written.
 #[derive(Clone, Debug)]
 pub struct IndexBuilder {
-    positions: Vec<Position>,
+    index: Index,
     spacing: u64,
     since: u64,
 }
 
 impl Default for IndexBuilder {
     fn default() -> Self {
-        Self { positions: Vec::new(), spacing: SPACING, since: SPACING }
+        Self { index: Index::default(), spacing: SPACING, since: SPACING }
     }
 }
 
@@ -49,33 +49,39 @@ impl IndexBuilder {
     /// Notes a `data` entry of so many bytes.
     pub fn note(&mut self, position: Position, bytes: u64) {
         if self.since >= self.spacing {
-            if self.positions.len() == MAX_POSITIONS {
+            if self.index.positions.len() == MAX_POSITIONS {
                 let mut keep = false;
-                self.positions.retain(|_| {
+                self.index.positions.retain(|_| {
                     keep = !keep;
                     keep
                 });
                 self.spacing *= 2;
             }
-            self.positions.push(position);
+            self.index.positions.push(position);
             self.since = 0;
         }
         self.since += bytes;
     }
 
+    /// The positions so far.
+    #[must_use]
+    pub fn index(&self) -> &Index {
+        &self.index
+    }
+
     /// Whether no `data` entry was noted.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.positions.is_empty()
+        self.index.positions.is_empty()
     }
 
     /// The body of the entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut b = Vec::with_capacity(HEAD + POSITION * self.positions.len());
+        let mut b = Vec::with_capacity(HEAD + POSITION * self.index.positions.len());
         b.extend_from_slice(&[VERSION, 0]);
-        b.extend_from_slice(&u32::try_from(self.positions.len()).unwrap_or(u32::MAX).to_be_bytes());
-        for p in &self.positions {
+        b.extend_from_slice(&u32::try_from(self.index.positions.len()).unwrap_or(u32::MAX).to_be_bytes());
+        for p in &self.index.positions {
             for field in [p.entry.0, p.offset.0, p.max_timestamp_so_far_ms] {
                 b.extend_from_slice(&field.to_be_bytes());
             }
@@ -85,7 +91,7 @@ impl IndexBuilder {
 }
 
 /// A decoded index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Index {
     positions: Vec<Position>,
 }
@@ -133,19 +139,20 @@ impl Index {
     /// end.
     #[must_use]
     pub fn around_offset(&self, offset: Offset) -> (EntryId, Option<EntryId>) {
-        self.around(self.positions.partition_point(|p| p.offset <= offset))
+        let (low, high) = self.around(|p| p.offset <= offset);
+        (low.map_or(EntryId::FIRST, |p| p.entry), high.map(|p| p.entry))
     }
 
-    /// Entries between which the first one lies up to which a timestamp is at or above `ms`.
+    /// The positions between which the first entry is that ends after `from`, and up to which a timestamp is at or above `ms`.
+    /// `None` stands for the start or the end of the ledger.
     #[must_use]
-    pub fn around_time(&self, ms: i64) -> (EntryId, Option<EntryId>) {
-        self.around(self.positions.partition_point(|p| p.max_timestamp_so_far_ms < ms))
+    pub fn around_time(&self, ms: i64, from: Offset) -> (Option<Position>, Option<Position>) {
+        self.around(|p| p.max_timestamp_so_far_ms < ms || p.offset <= from)
     }
 
-    fn around(&self, behind: usize) -> (EntryId, Option<EntryId>) {
-        let low =
-            behind.checked_sub(1).and_then(|i| self.positions.get(i)).map_or(EntryId::FIRST, |p| p.entry);
-        (low, self.positions.get(behind).map(|p| p.entry))
+    fn around(&self, is_before: impl Fn(&Position) -> bool) -> (Option<Position>, Option<Position>) {
+        let (before, after) = self.positions.split_at(self.positions.partition_point(is_before));
+        (before.last().copied(), after.first().copied())
     }
 }
 
@@ -183,14 +190,15 @@ mod tests {
         assert_eq!(i.around_offset(Offset(0)), (EntryId(1), Some(EntryId(2))));
         assert_eq!(i.around_offset(Offset(19)), (EntryId(2), Some(EntryId(3))));
         assert_eq!(i.around_offset(Offset(500)), (EntryId(4), None));
-        assert_eq!(i.around_time(0), (EntryId(0), Some(EntryId(1))));
-        assert_eq!(i.around_time(1), (EntryId(2), Some(EntryId(3))));
-        assert_eq!(i.around_time(9), (EntryId(4), None));
+        assert_eq!(i.around_time(0, Offset(0)), (Some(position(0)), Some(position(1))));
+        assert_eq!(i.around_time(0, Offset(25)), (Some(position(2)), Some(position(3))));
+        assert_eq!(i.around_time(1, Offset(0)), (Some(position(1)), Some(position(2))));
+        assert_eq!(i.around_time(9, Offset(0)), (Some(position(3)), None));
     }
 
     #[test]
     fn stays_bounded() {
         let (b, i) = index(100_000);
-        assert!(b.positions.len() <= MAX_POSITIONS && i.positions[0] == position(0));
+        assert!(b.index.positions.len() <= MAX_POSITIONS && i.positions[0] == position(0));
     }
 }

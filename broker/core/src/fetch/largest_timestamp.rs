@@ -1,6 +1,7 @@
 //! Finds the record with the largest timestamp in a partition.
 //!
-//! The log only finds the first record at or after a time, so the search looks up later and later times, and then bisects.
+//! The log only finds the first record at or after a time, so the search starts at the largest timestamp that the partition has
+//! seen. If that record is deleted or hidden, it looks up earlier and earlier times until it finds one, then later ones, and bisects.
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
@@ -25,22 +26,34 @@ struct Search {
 }
 
 impl Search {
-    /// `first` is the result of a lookup at time 0.
-    fn new(first: Found) -> Self {
-        Self { best: first, step: 1, limit: i64::MAX }
+    /// `first` is the result of a lookup at `limit`.
+    fn new(limit: i64, first: Found) -> Self {
+        let is_missing = matches!(first, Ok(FoundOffset { offset: None, .. }));
+        Self { best: first, step: 16, limit: limit - i64::from(is_missing) }
     }
 
     /// The time to look up next, unless the search is over.
     fn probe(&self) -> Option<i64> {
-        let best = self.best.as_ref().ok().filter(|found| found.offset.is_some())?.timestamp_ms;
+        let found = self.best.as_ref().ok()?;
+        if found.offset.is_none() {
+            return (self.limit >= 0).then(|| (self.limit - self.step).max(0));
+        }
+        let best = found.timestamp_ms;
         (best < self.limit).then(|| best + self.step.min((self.limit - best - 1) / 2 + 1))
     }
 
     /// Applies the result of the lookup at time `ms`.
     fn advance(&mut self, ms: i64, found: Found) {
-        match found {
-            Ok(FoundOffset { offset: None, .. }) => self.limit = ms - 1,
-            found => (self.best, self.step) = (found, self.step.saturating_mul(16)),
+        let is_descending = matches!(self.best, Ok(FoundOffset { offset: None, .. }));
+        let longer = self.step.saturating_mul(16);
+        if matches!(found, Ok(FoundOffset { offset: None, .. })) {
+            self.limit = ms - 1;
+            if is_descending {
+                self.step = longer;
+            }
+        } else {
+            self.best = found;
+            self.step = if is_descending { 1 } else { longer };
         }
     }
 }
@@ -56,9 +69,11 @@ impl Reads {
         Box::pin(async move {
             let at =
                 |index: usize, ms| OffsetQuery { spec: OffsetSpec::Timestamp(ms), ..queries[index].clone() };
-            let first: Vec<_> = (0..queries.len()).map(|index| at(index, 0)).collect();
+            let limits: Vec<i64> = queries.iter().map(|q| self.largest_seen(q).unwrap_or(i64::MAX)).collect();
+            let first: Vec<_> = limits.iter().enumerate().map(|(index, limit)| at(index, *limit)).collect();
+            let found = self.look_up_all(ctx, &first).await;
             let mut searches: Vec<_> =
-                self.look_up_all(ctx, &first).await.into_iter().map(Search::new).collect();
+                limits.into_iter().zip(found).map(|(limit, found)| Search::new(limit, found)).collect();
             loop {
                 let probes: Vec<(usize, i64)> =
                     searches.iter().enumerate().filter_map(|(index, s)| Some((index, s.probe()?))).collect();
@@ -72,6 +87,13 @@ impl Reads {
                 }
             }
         })
+    }
+
+    /// The largest timestamp that a partition has ever had, and at least 0. If it is not served here, the lookup reports why.
+    fn largest_seen(&self, query: &OffsetQuery) -> Option<i64> {
+        let topic = self.metadata.topic(&query.topic).ok()?;
+        let log = self.ownership.log(&topic, topic.partition(query.partition).ok()?, query.epoch).ok()?;
+        Some(log.current_end()?.max_timestamp_ms.max(0))
     }
 
     /// Returns one result for each query, however many there are.
@@ -93,25 +115,35 @@ mod tests {
 
     use super::*;
 
-    /// Searches a log with these timestamps, and returns the offset that it finds.
-    fn largest(timestamps: &[i64]) -> Option<Offset> {
+    /// Searches a log with these timestamps that has seen `limit`. Returns the offset that it finds, and the number of lookups.
+    fn largest(timestamps: &[i64], limit: i64) -> (Option<Offset>, usize) {
         let look_up = |ms: i64| {
             let found = (0..).zip(timestamps).find(|(_, at)| **at >= ms);
             let (offset, timestamp_ms) = found.map_or((None, -1), |(offset, at)| (Some(Offset(offset)), *at));
             Ok(FoundOffset { epoch: Epoch(1), offset, timestamp_ms })
         };
-        let mut search = Search::new(look_up(0));
+        let (mut search, mut lookups) = (Search::new(limit, look_up(limit)), 1);
         while let Some(ms) = search.probe() {
             search.advance(ms, look_up(ms));
+            lookups += 1;
         }
-        search.best.unwrap().offset
+        (search.best.unwrap().offset, lookups)
     }
 
     #[test]
-    fn the_search_finds_the_first_record_with_the_largest_timestamp() {
-        assert_eq!(largest(&[]), None);
-        assert_eq!(largest(&[0]), Some(Offset(0)));
-        assert_eq!(largest(&[5, 900, 7, 901, 901, 3]), Some(Offset(3)));
-        assert_eq!(largest(&[1, i64::MAX, 2]), Some(Offset(1)));
+    fn one_lookup_finds_the_first_record_with_the_largest_timestamp() {
+        assert_eq!(largest(&[], 0), (None, 1));
+        assert_eq!(largest(&[0], 0), (Some(Offset(0)), 1));
+        assert_eq!(largest(&[5, 900, 7, 901, 901, 3], 901), (Some(Offset(3)), 1));
+        assert_eq!(largest(&[1, i64::MAX, 2], i64::MAX), (Some(Offset(1)), 1));
+    }
+
+    #[test]
+    fn the_search_finds_the_largest_timestamp_that_is_left() {
+        for limit in [902, 917, 918, 5_000, i64::MAX] {
+            assert_eq!(largest(&[], limit).0, None);
+            assert_eq!(largest(&[0], limit).0, Some(Offset(0)));
+            assert_eq!(largest(&[5, 900, 7, 901, 901, 3], limit).0, Some(Offset(3)));
+        }
     }
 }

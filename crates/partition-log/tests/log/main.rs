@@ -21,6 +21,7 @@ mod headroom;
 mod history;
 mod idle;
 mod known_bugs;
+mod lookups;
 mod merging;
 mod mirror;
 mod mirror_faults;

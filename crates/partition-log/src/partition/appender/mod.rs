@@ -36,7 +36,7 @@ use super::{
     owner::{Owner, Stop},
     tail::Tail,
 };
-use crate::{FetchError, LogCounters, LogState};
+use crate::{FetchError, LogCounters, LogState, index::Index};
 
 /// Lock order: the appender's state, then the chain, then the tail.
 pub(super) struct Appender {
@@ -164,6 +164,12 @@ impl Appender {
         let writer = self.state.lock().open.as_ref().filter(|open| open.ledger == ledger)?.writer.clone();
         let last = self.tail.lac().min(writer.lac());
         Some((writer.record(), last))
+    }
+
+    /// Looks into the index of `ledger`, if that is the open one. It also has entries that are not acknowledged yet.
+    pub(super) fn with_open_index<T>(&self, ledger: LedgerId, look: impl FnOnce(&Index) -> T) -> Option<T> {
+        let state = self.state.lock();
+        state.open.as_ref().filter(|open| open.ledger == ledger).map(|open| look(open.index.index()))
     }
 
     /// Asks for an open ledger that starts at or after `min_base`, even if nothing waits to be written.

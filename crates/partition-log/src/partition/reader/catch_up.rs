@@ -167,8 +167,8 @@ impl Reader<'_> {
         {
             return Ok(Cursor::At(run));
         }
-        let (handle, index) = self.open_indexed(ledger).await?;
-        let bounds = index.map_or((EntryId::FIRST, None), |i| i.around_offset(offset));
+        let (handle, (low, high)) = self.open_indexed(ledger, |index, _| index.around_offset(offset)).await?;
+        let bounds = (low, high.filter(|high| *high <= handle.last_entry()));
         let found = search(&*handle, bounds, offset, |e| e.next_offset() > offset).await?;
         match found {
             Some(at) => Ok(Cursor::At(Run::at(offset, ledger, at))),

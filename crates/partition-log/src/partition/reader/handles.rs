@@ -23,7 +23,15 @@ pub(super) struct Handles(VecDeque<Handle>);
 struct Handle {
     ledger: Arc<dyn ReadHandle>,
     /// Loaded by the first search. A read from the start of the ledger does not need it.
-    index: Arc<OnceCell<Option<Index>>>,
+    summary: Arc<OnceCell<Summary>>,
+}
+
+/// What the last entry of a closed ledger says about it.
+#[derive(Default)]
+struct Summary {
+    /// Without positions, a search is still correct but reads more entry headers.
+    index: Index,
+    max_timestamp_ms: Option<i64>,
 }
 
 impl Reader<'_> {
@@ -31,20 +39,27 @@ impl Reader<'_> {
         Ok(self.handle(ledger).await?.ledger)
     }
 
-    /// Opens a ledger and loads its index, if it has one.
-    pub(super) async fn open_indexed(
+    /// Opens a ledger and looks into its index, which is empty if it has none and may reach beyond the handle's last entry.
+    /// `look` also gets the largest timestamp up to the ledger's end, as far as that is known.
+    pub(super) async fn open_indexed<T>(
         &self,
         ledger: LedgerId,
-    ) -> Result<(Arc<dyn ReadHandle>, Option<Index>), FetchError> {
-        let Handle { ledger, index } = self.handle(ledger).await?;
-        let index = index.get_or_init(|| read_index(&*ledger)).await.clone();
-        Ok((ledger, index))
+        look: impl Fn(&Index, Option<i64>) -> T,
+    ) -> Result<(Arc<dyn ReadHandle>, T), FetchError> {
+        let Handle { ledger: handle, summary } = self.handle(ledger).await?;
+        let newest_ms = self.tail.acked().max_timestamp_ms;
+        if let Some(seen) = self.appender.with_open_index(ledger, |index| look(index, Some(newest_ms))) {
+            return Ok((handle, seen));
+        }
+        let summary =
+            summary.get_or_init(|| async { read_summary(&*handle).await.unwrap_or_default() }).await;
+        Ok((handle, look(&summary.index, summary.max_timestamp_ms)))
     }
 
     async fn handle(&self, ledger: LedgerId) -> Result<Handle, FetchError> {
         if let Some((record, last)) = self.appender.readable_part(ledger) {
             let ledger = self.ctx.source.open_up_to(record, last);
-            return Ok(Handle { ledger, index: Arc::new(OnceCell::from(None)) });
+            return Ok(Handle { ledger, summary: Arc::default() });
         }
         if let Some(handle) = self.cached_handle(ledger) {
             return Ok(handle);
@@ -61,9 +76,9 @@ impl Reader<'_> {
         if record.is_manifest() {
             // Callers continue with one of its ledgers. Every read of this handle fails.
             self.load_manifest(&record).await?;
-            return Ok(Handle { ledger: self.ctx.source.open(record), index: Arc::default() });
+            return Ok(Handle { ledger: self.ctx.source.open(record), summary: Arc::default() });
         }
-        let handle = Handle { ledger: self.ctx.source.open(record), index: Arc::default() };
+        let handle = Handle { ledger: self.ctx.source.open(record), summary: Arc::default() };
         let mut cache = self.cache_or_new();
         let Handles(handles) = &mut cache.handles;
         if handles.len() == CAPACITY {
@@ -78,14 +93,18 @@ impl Reader<'_> {
     }
 }
 
-/// The index of a closed ledger. Without one, a search is still correct but reads more entry headers.
-async fn read_index(handle: &dyn ReadHandle) -> Option<Index> {
-    let head = handle.read_head(handle.last_entry()).await.ok()?;
-    if Envelope::decode(&head.envelope).ok()?.kind != Kind::Index {
-        return None;
-    }
+async fn read_summary(handle: &dyn ReadHandle) -> Option<Summary> {
     let entry = handle.read(handle.last_entry()).await.ok()?;
-    Index::decode(&entry.body())
-        .inspect_err(|error| tracing::warn!(ledger = %handle.ledger(), %error, "cannot decode the ledger's index; offset lookups are slower"))
-        .ok()
+    let envelope = Envelope::decode(&entry.envelope()).ok()?;
+    let mut summary =
+        Summary { index: Index::default(), max_timestamp_ms: Some(envelope.max_timestamp_so_far_ms) };
+    if envelope.kind == Kind::Index {
+        match Index::decode(&entry.body()) {
+            Ok(index) => summary.index = index,
+            Err(error) => {
+                tracing::warn!(ledger = %handle.ledger(), %error, "cannot decode the ledger's index; offset lookups are slower");
+            }
+        }
+    }
+    Some(summary)
 }

@@ -5,9 +5,9 @@ use tidemill_record::{BatchHeader, records};
 use tidemill_transaction::{Isolation, PartitionTransactions};
 use tidemill_types::{LedgerId, Offset};
 
-use super::{MAX_RESTARTS, Reader, chain_keeps_changing, release_removed};
+use super::{MAX_RESTARTS, Reader, chain_keeps_changing, offsets::Hit, release_removed};
 use crate::{
-    FetchError, Gap, ListedOffset, OffsetSpec, ReadResult, StoredBatch,
+    FetchError, Gap, ListedOffset, ReadResult, StoredBatch,
     partition::entries::{STORED_LIMITS, corrupt},
 };
 
@@ -69,22 +69,26 @@ impl Reader<'_> {
         Err(chain_keeps_changing())
     }
 
-    pub(in crate::partition) async fn list_visible_offset(
+    /// The first committed record from `hit` on with a timestamp of at least `ms`. `first_ledger` is from before the hit was read.
+    pub(super) async fn committed_from(
         &self,
-        spec: OffsetSpec,
-        isolation: Isolation,
+        (found, batch): Hit,
+        ms: i64,
+        first_ledger: Option<LedgerId>,
     ) -> Result<Option<ListedOffset>, FetchError> {
-        let Some(found) = self.list_offset(spec).await? else { return Ok(None) };
-        if isolation == Isolation::ReadUncommitted || self.appender.with_transactions(|t, _| t.is_none()) {
-            return Ok(Some(found));
+        if found.offset >= self.appender.last_stable_offset() {
+            return Ok(None);
         }
-        match spec {
-            OffsetSpec::Earliest => Ok(Some(found)),
-            OffsetSpec::Latest => {
-                Ok(Some(ListedOffset { offset: self.appender.last_stable_offset(), ..found }))
+        let is_committed = match transactional_header(&batch) {
+            None => true,
+            Some(header) if header.attributes.is_control() => false,
+            Some(_) => {
+                let aborted = Box::pin(self.find_aborted(&[batch])).await;
+                // Compaction and retention may have removed its marker meanwhile.
+                self.first_ledger() == first_ledger && aborted?.is_empty()
             }
-            OffsetSpec::Timestamp(ms) => Box::pin(self.find_committed(found.offset, ms)).await,
-        }
+        };
+        if is_committed { Ok(Some(found)) } else { self.find_committed(found.offset, ms).await }
     }
 
     /// The first committed record at or after `from` with a timestamp of at least `ms`.
@@ -115,7 +119,7 @@ impl Reader<'_> {
     }
 
     /// It changes whenever compaction or retention removes a ledger.
-    fn first_ledger(&self) -> Option<LedgerId> {
+    pub(super) fn first_ledger(&self) -> Option<LedgerId> {
         self.chain.ends().map(|(first, _)| first)
     }
 }

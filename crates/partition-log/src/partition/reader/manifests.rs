@@ -89,24 +89,6 @@ impl Reader<'_> {
         })
     }
 
-    /// Narrows a search for a timestamp by the metadata of offloaded ledgers, so that a search for recent records does not need
-    /// the object store. Removes the elements that end before `ms`, and returns how many of the rest have to be bisected.
-    pub(super) async fn narrow_by_time(
-        &self,
-        chain: &mut Vec<LedgerId>,
-        ms: i64,
-    ) -> Result<usize, FetchError> {
-        if self.ctx.tier.bucket().is_err() {
-            return Ok(chain.len());
-        }
-        let tier = self.ctx.tier.record(self.appender.partition()).await?;
-        let reaches = |id: &LedgerId| tier.segment(*id).map(|s| s.max_timestamp_ms >= ms);
-        let first = chain.iter().position(|id| reaches(id) == Some(true)).unwrap_or(chain.len());
-        let before = chain[..first].iter().rposition(|id| reaches(id) == Some(false)).map_or(0, |i| i + 1);
-        chain.drain(..before);
-        Ok(first - before)
-    }
-
     /// The ledgers of a chain element that may hold a record of the log with a timestamp of at least `ms`.
     pub(super) async fn ledgers_from_time(
         &self,

@@ -5,6 +5,7 @@ mod catch_up;
 mod copies;
 mod handles;
 mod isolation;
+mod ledger_times;
 mod manifests;
 mod offsets;
 mod outcomes;
@@ -13,6 +14,7 @@ mod prepare;
 mod read_ahead;
 mod runs;
 mod search;
+mod time_search;
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +24,7 @@ use tidemill_types::Offset;
 
 pub use self::{blocks::MIN_MERGED_BATCHES, copies::release_removed};
 pub(super) use self::{copies::copy_each, isolation::transactional_header};
-use self::{handles::Handles, manifests::Manifests, runs::Runs};
+use self::{handles::Handles, ledger_times::LedgerTimes, manifests::Manifests, runs::Runs};
 use super::{
     appender::Appender,
     chain::Chain,
@@ -43,6 +45,7 @@ pub(super) struct ReaderState(Mutex<Option<Box<Cache>>>);
 struct Cache {
     handles: Handles,
     manifests: Manifests,
+    times: LedgerTimes,
     runs: Runs,
     preparation: Option<prepare::Preparation>,
     scans: Vec<outcomes::Scan>,

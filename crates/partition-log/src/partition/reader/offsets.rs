@@ -1,59 +1,60 @@
 //! Offset lookups by position and by timestamp.
 
 use tidemill_record::records;
-use tidemill_types::{EntryId, LedgerId, Offset};
+use tidemill_transaction::Isolation;
+use tidemill_types::{Entry, EntryId, LedgerId, Offset};
 
-use super::{Reader, search::search};
+use super::{Reader, time_search::TimeSearch};
 use crate::{
     FetchError, ListedOffset, OffsetSpec, StoredBatch,
-    envelope::Kind,
-    partition::entries::{STORED_LIMITS, batches_of, envelope_of, fetch_error, read_envelope},
+    partition::entries::{STORED_LIMITS, envelope_of, fetch_error, stored_batches},
+    source::ReadHandle,
 };
 
+/// Bytes of the tail cache that a lookup by time searches before it asks a bookie: twice the spacing of an index.
+const CACHED_BYTES: usize = 128 << 10;
+
+/// A record that a lookup by time has found, and its batch.
+pub(super) type Hit = (ListedOffset, StoredBatch);
+
 impl Reader<'_> {
-    pub(in crate::partition) async fn list_offset(
+    pub(in crate::partition) async fn list_visible_offset(
         &self,
         spec: OffsetSpec,
+        isolation: Isolation,
     ) -> Result<Option<ListedOffset>, FetchError> {
         self.log_start()?;
         // A replaced owner knows an older log start and an older end. After the proof, everything acknowledged so far is visible.
         self.appender.prove_ownership().await?;
         let at = |offset| Some(ListedOffset { offset, timestamp_ms: -1 });
+        // It is asked after the lookup, so that it sees a transaction that has begun meanwhile.
+        let hides =
+            || isolation == Isolation::ReadCommitted && self.appender.with_transactions(|t, _| t.is_some());
         match spec {
             OffsetSpec::Earliest => Ok(at(self.log_start()?)),
-            OffsetSpec::Latest => Ok(at(self.tail.high_watermark())),
+            OffsetSpec::Latest => {
+                let end = self.tail.high_watermark();
+                Ok(at(if hides() { self.appender.last_stable_offset() } else { end }))
+            }
             OffsetSpec::Timestamp(ms) if self.tail.acked().max_timestamp_ms < ms => Ok(None),
-            OffsetSpec::Timestamp(ms) => self.retry_if_chain_changed(|| self.find_time(ms)).await,
+            OffsetSpec::Timestamp(ms) => {
+                let first_ledger = self.first_ledger();
+                match Box::pin(self.retry_if_chain_changed(|| self.find_time(ms))).await? {
+                    Some(hit) if hides() => Box::pin(self.committed_from(hit, ms, first_ledger)).await,
+                    hit => Ok(hit.map(|(found, _)| found)),
+                }
+            }
         }
     }
 
-    /// Finds the first record in the log with a timestamp of at least `ms`. Every envelope has the largest timestamp
-    /// so far, which never decreases, so both the ledger and the entry are found by binary search.
-    async fn find_time(&self, ms: i64) -> Result<Option<ListedOffset>, FetchError> {
-        let (log_start, end) = (self.log_start()?, self.tail.high_watermark());
-        let mut chain: Vec<LedgerId> =
-            self.chain.with(|chain| chain.iter().filter(|e| e.base_offset < end).map(|e| e.ledger).collect());
-        let (mut low, mut high) = (0, self.narrow_by_time(&mut chain, ms).await?);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            let handle = self.open(chain[middle]).await?;
-            // The first entry has the largest timestamp before the ledger. An empty ledger must not end the search.
-            let before = if handle.is_empty() {
-                i64::MAX
-            } else {
-                read_envelope(&*handle, EntryId::FIRST, log_start).await?.max_timestamp_so_far_ms
-            };
-            if before < ms {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        for element in &chain[low.saturating_sub(1)..] {
-            let found =
-                self.find_time_in(&self.ledgers_from_time(*element, ms).await?, ms, log_start).await?;
-            if found.is_some() {
-                return Ok(found);
+    /// Finds the first record in the log with a timestamp of at least `ms`.
+    async fn find_time(&self, ms: i64) -> Result<Option<Hit>, FetchError> {
+        let log_start = self.log_start()?;
+        for element in self.chain_from_time(ms, log_start).await? {
+            for ledger in self.ledgers_from_time(element, ms).await? {
+                if let Some(hit) = self.find_time_in(ledger, ms, log_start).await? {
+                    return Ok(Some(hit));
+                }
             }
         }
         Ok(None)
@@ -61,47 +62,57 @@ impl Reader<'_> {
 
     async fn find_time_in(
         &self,
-        ledgers: &[LedgerId],
+        ledger: LedgerId,
         ms: i64,
         log_start: Offset,
-    ) -> Result<Option<ListedOffset>, FetchError> {
-        for ledger in ledgers {
-            let (handle, index) = self.open_indexed(*ledger).await?;
-            if handle.is_empty() {
-                continue;
+    ) -> Result<Option<Hit>, FetchError> {
+        let (handle, (around, last_ms)) =
+            self.open_indexed(ledger, |index, last_ms| (index.around_time(ms, log_start), last_ms)).await?;
+        if last_ms.is_some_and(|last_ms| last_ms < ms) {
+            return Ok(None);
+        }
+        if let Some(position) = around.0.or(around.1)
+            && let from = position.offset.max(log_start)
+            && from < self.tail.high_watermark()
+            && let Some(cached) = self.tail.cached(from, CACHED_BYTES)
+            && let Some(hit) = first_hit(cached.batches, ms, log_start)
+        {
+            return Ok(Some(hit));
+        }
+        let mut search = TimeSearch::new(ms, log_start, around, handle.last_entry(), last_ms);
+        while let Some((first, last)) = search.window() {
+            let mut envelopes = Vec::new();
+            // Large entries each have a position in the index, so their headers need no read of their own.
+            let mut whole = None;
+            if first == last {
+                let entry = read_entry(&*handle, first, log_start).await?;
+                envelopes.push((first, envelope_of(&entry.envelope())?));
+                whole = Some(entry);
+            } else {
+                for head in handle.read_heads(first, last).await.map_err(|e| fetch_error(&e, log_start))? {
+                    envelopes.push((head.header.entry, envelope_of(&head.envelope)?));
+                }
             }
-            let bounds = index.map_or((EntryId::FIRST, None), |i| i.around_time(ms));
-            let first = search(&*handle, bounds, log_start, |e| {
-                e.max_timestamp_so_far_ms >= ms && e.next_offset() > log_start
-            })
-            .await?;
-            // The first candidate is the result, unless records before the log start hold the largest timestamp.
-            let Some(mut at) = first else { continue };
-            while at <= handle.last_entry() {
-                let heads = handle
-                    .read_heads(at, handle.last_entry())
-                    .await
-                    .map_err(|e| fetch_error(&e, log_start))?;
-                for head in heads {
-                    let envelope = envelope_of(&head.envelope)?;
-                    at = head.header.entry.next();
-                    if envelope.kind != Kind::Data || envelope.max_timestamp_ms < ms {
-                        continue;
-                    }
-                    let entry = handle
-                        .read(head.header.entry)
-                        .await
-                        .map_err(|e| fetch_error(&e, envelope.base_offset))?;
-                    let mut batches = Vec::new();
-                    batches_of(&envelope, entry.body(), log_start, &mut batches)?;
-                    if let Some(found) = batches.iter().find_map(|b| record_at(b, ms, log_start)) {
-                        return Ok(Some(found));
-                    }
+            for candidate in search.advance(&envelopes) {
+                let entry = match whole.take() {
+                    Some(entry) => entry,
+                    None => read_entry(&*handle, candidate, log_start).await?,
+                };
+                if let Some(hit) = first_hit(stored_batches(&entry, log_start)?, ms, log_start) {
+                    return Ok(Some(hit));
                 }
             }
         }
         Ok(None)
     }
+}
+
+async fn read_entry(handle: &dyn ReadHandle, entry: EntryId, offset: Offset) -> Result<Entry, FetchError> {
+    handle.read(entry).await.map_err(|e| fetch_error(&e, offset))
+}
+
+fn first_hit(batches: Vec<StoredBatch>, ms: i64, from: Offset) -> Option<Hit> {
+    batches.into_iter().find_map(|batch| record_at(&batch, ms, from).map(|found| (found, batch)))
 }
 
 /// The first record of a batch at or after `from` with a timestamp of at least `ms`.
