@@ -24,6 +24,7 @@ use crate::{
     failures::LogId,
     partition::{ChainLocks, ErasureProgress, MergeProgress},
     retention::Rule,
+    returned_runs::ReturnedRuns,
     schedule::Schedule,
     source::{BookieSource, LedgerSource},
     tier::{Bucket, Tier, TieredSource},
@@ -113,6 +114,8 @@ pub struct LogContext {
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
     pub(crate) catch_up: Pool,
+    /// The part of that pool which can be evicted.
+    pub(crate) returned_runs: ReturnedRuns,
     pub(crate) takeovers: Pool,
     /// Held while a takeover that no client waits for queues for that pool.
     pub(crate) takeover_line: tokio::sync::Mutex<()>,
@@ -186,6 +189,7 @@ impl LogContext {
             overtaking: Mutex::default(),
             full_since: AtomicU64::new(0),
             catch_up,
+            returned_runs: ReturnedRuns::default(),
             takeovers,
             takeover_line: tokio::sync::Mutex::default(),
             tail_cache: TailCache::new(move |used| tail_cache.fit_cache(used)),

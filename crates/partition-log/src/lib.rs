@@ -21,6 +21,7 @@ pub mod producers;
 mod queues;
 pub mod rebuild;
 pub mod retention;
+mod returned_runs;
 mod schedule;
 mod source;
 pub mod tier;

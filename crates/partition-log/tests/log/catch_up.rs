@@ -259,6 +259,36 @@ async fn nothing_is_prepared_while_memory_is_short() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn returned_runs_do_not_stop_the_read_ahead() {
+    // Reading ahead needs 512 KiB to be free.
+    let (c, _b, log) = filled(560 << 10).await;
+    for start in [0, 40, 80] {
+        log.read(Offset(start), 32 << 10).await.unwrap();
+        // With what passed the limit.
+        log.read(Offset(start), 64 << 10).await.unwrap();
+    }
+    prepare(&log, Offset(150)).await;
+    let reads = c.network.reads();
+    assert_eq!(log.read(Offset(150), 32 << 10).await.unwrap().batches[0].base_offset, Offset(150));
+    assert_eq!(c.network.reads(), reads);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_continues_without_a_search_after_its_returned_run_was_evicted() {
+    for is_truncated in [false, true] {
+        // Room for one run.
+        let (c, _b, log) = filled(30 << 10).await;
+        log.read(Offset(10), 20_000).await.unwrap();
+        let end = log.read(Offset(10), 30_000).await.unwrap().next_offset;
+        log.read(Offset(100), 20_000).await.unwrap();
+        let (at, searches, reads) =
+            (if is_truncated { Offset(15) } else { end }, c.network.header_reads(), c.network.reads());
+        assert_eq!(log.read(at, 20_000).await.unwrap().batches[0].base_offset, at);
+        assert_eq!((c.network.header_reads(), c.network.reads()), (searches, reads + 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn prepared_records_are_not_served_after_a_seek_a_deletion_or_a_release() {
     let (_c, _b, log) = filled(1 << 20).await;
     prepare(&log, Offset(0)).await;

@@ -147,6 +147,7 @@ impl Reader<'_> {
 
     pub(super) fn keep_run(&self, mut run: Run) {
         run.drop_uncharged();
+        run.set_aside_if_returned(&self.ctx.returned_runs);
         let now = self.ctx.clock.boottime();
         self.cache_or_new().runs.keep(run, now, &self.ctx.catch_up);
     }

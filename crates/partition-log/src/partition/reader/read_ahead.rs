@@ -118,8 +118,13 @@ impl Reader<'_> {
         Some(Prefetch { task, _memory: memory })
     }
 
-    fn free(&self) -> usize {
+    fn room(&self) -> usize {
         usize::try_from(self.ctx.catch_up.room()).unwrap_or(usize::MAX)
+    }
+
+    /// The room that the pool has once the returned runs are evicted.
+    fn free(&self) -> usize {
+        self.room().saturating_add(self.ctx.returned_runs.bytes())
     }
 
     fn free_share(&self) -> usize {
@@ -127,8 +132,10 @@ impl Reader<'_> {
     }
 
     fn try_reserve(&self, bytes: usize) -> Option<Charge> {
+        // Twice the size leaves room for the positions of consumers, which evict nothing.
+        while bytes <= self.free() && self.room() / 2 < bytes && self.ctx.returned_runs.evict_oldest() {}
         // An empty pool would accept any size, and a run keeps its memory while it is idle.
-        (bytes <= self.free()).then(|| self.ctx.catch_up.try_charge(None, bytes)).flatten()
+        (bytes <= self.room()).then(|| self.ctx.catch_up.try_charge(None, bytes)).flatten()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Entries that catch-up reads have loaded. They are kept until the consumer fetches past them, because a response may
 //! be truncated after the read and the rest should not be read again.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, mem::take, time::Duration};
 
 use tidemill_memory::{Charge, Pool};
 use tidemill_pack::Merged;
@@ -11,7 +11,10 @@ use super::{
     positions::{Position, Positions},
     read_ahead::Prefetch,
 };
-use crate::envelope::{Envelope, Kind};
+use crate::{
+    envelope::{Envelope, Kind},
+    returned_runs::{ReturnedRuns, Ticket},
+};
 
 /// Runs that keep their entries, per partition. Of older ones only the position is kept.
 const MAX_RUNS: usize = 8;
@@ -30,6 +33,15 @@ pub(super) enum Origin {
     Resumed,
     /// The start of an evicted run, because the response was truncated. The entries before this one were returned.
     Rewound(EntryId),
+}
+
+/// The entries of a run while they can be evicted.
+struct SetAside {
+    ticket: Ticket,
+    start: RunCursor,
+    cursor: RunCursor,
+    /// The entry at `start`.
+    start_entry: EntryId,
 }
 
 /// Consecutive entries of a ledger.
@@ -51,6 +63,7 @@ pub(super) struct Run {
     cursor: RunCursor,
     /// The budget for all entries. Without it, returned entries are not kept for the next fetch.
     permit: Option<Charge>,
+    set_aside: Option<Box<SetAside>>,
     used: Duration,
     /// The read of the entries from `next` on.
     pub(super) prefetch: Option<Prefetch>,
@@ -70,6 +83,7 @@ impl Run {
             start: RunCursor::default(),
             cursor: RunCursor::default(),
             permit: None,
+            set_aside: None,
             used: Duration::ZERO,
             prefetch: None,
         }
@@ -132,6 +146,41 @@ impl Run {
         }
     }
 
+    /// Lets other reads evict the entries, if all of them were returned.
+    pub(super) fn set_aside_if_returned(&mut self, returned: &ReturnedRuns) {
+        if self.size() > 0
+            && self.peek().is_none()
+            && let Some(permit) = self.permit.take()
+        {
+            let start_entry = self.entry_at(self.start);
+            self.set_aside = Some(Box::new(SetAside {
+                ticket: returned.keep(take(&mut self.entries), permit),
+                start: take(&mut self.start),
+                cursor: take(&mut self.cursor),
+                start_entry,
+            }));
+        }
+    }
+
+    /// The run that continues at `offset`, which this one contains.
+    fn continued_at(mut self, offset: Offset) -> Self {
+        if let Some(aside) = &self.set_aside {
+            match aside.ticket.redeem() {
+                Some((entries, permit)) => {
+                    self.entries = entries;
+                    self.permit = Some(permit);
+                    self.start = aside.start;
+                    self.cursor = aside.cursor;
+                }
+                None if offset < self.position => return Self::resume(&self.into_position(), offset),
+                None => {}
+            }
+        }
+        self.set_aside = None;
+        self.seek(offset);
+        self
+    }
+
     /// How far `offset` is before the current position, or `None` if the run does not contain it.
     fn distance_back(&self, offset: Offset) -> Option<i64> {
         (self.from <= offset && offset <= self.position).then(|| self.position.0 - offset.0)
@@ -142,9 +191,11 @@ impl Run {
     }
 
     fn into_position(self) -> Position {
+        let start =
+            self.set_aside.as_ref().map_or_else(|| self.entry_at(self.start), |aside| aside.start_entry);
         Position {
             ledger: self.ledger,
-            start: (self.from, self.entry_at(self.start)),
+            start: (self.from, start),
             end: (self.position, self.entry_at(self.cursor)),
             last: self.last,
             used: self.used,
@@ -212,9 +263,7 @@ impl Runs {
         if let Some(position) = self.evicted.take_closer(ledger, offset, distance) {
             return Some(Run::resume(&position, offset));
         }
-        let mut run = self.loaded.remove(closest?.1)?;
-        run.seek(offset);
-        Some(run)
+        Some(self.loaded.remove(closest?.1)?.continued_at(offset))
     }
 
     /// Keeps a run for the next fetch. `pool` is charged for the position of the run that this evicts.
