@@ -11,7 +11,7 @@ use tidemill_types::{
 
 use super::{
     share_config,
-    topics::{self, DEFAULT_PARTITIONS},
+    topics::{self, CurrentTopics, DEFAULT_PARTITIONS},
 };
 use crate::{
     call::Call,
@@ -56,14 +56,19 @@ fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
     entries
 }
 
-async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+async fn entries(
+    call: &Call,
+    current: &CurrentTopics,
+    kind: i8,
+    name: &str,
+) -> Result<BTreeMap<String, Entry>, Refusal> {
     if kind == BROKER {
         call.check(Permission::Inspect, ResourceKind::Cluster, "")?;
     } else if kind == TOPIC {
         call.check_topic(Permission::Inspect, name)?;
     }
     match kind {
-        TOPIC => Ok(topic_entries(call, &topics::existing(call, name).await?.0.config)),
+        TOPIC => Ok(topic_entries(call, &current.get(call, name)?.0.config)),
         GROUP => share_config::describe(call, name).await,
         // The cluster-wide dynamic defaults, of which there are none.
         BROKER if name.is_empty() => Ok(BTreeMap::new()),
@@ -94,16 +99,21 @@ async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, E
 }
 
 pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let named: Vec<&str> =
+        request.resources.iter().filter(|r| r.kind == TOPIC).map(|r| r.name.as_str()).collect();
+    let current = CurrentTopics::read(&call, &named).await;
     let (mut seen, mut resources) = (BTreeSet::new(), Vec::new());
     for ConfigQuery { kind, name, keys } in request.resources {
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let found = entries(&call, kind, &name).await;
+        // Nothing else in this loop waits, and a request can name many topics.
+        tokio::task::consume_budget().await;
+        let mut found = entries(&call, &current, kind, &name).await;
         let is_wanted = |key: &String| keys.as_ref().is_none_or(|keys| keys.is_empty() || keys.contains(key));
-        let describe = |(key, e): (&String, &Entry)| {
-            let (name, value, source) = (key.clone(), Some(e.value.clone()), e.source());
-            let source = if kind == GROUP && e.is_set { GROUP_SOURCE } else { source };
+        let describe = |(name, e): (String, Entry)| {
+            let source = if kind == GROUP && e.is_set { GROUP_SOURCE } else { e.source() };
+            let value = Some(e.value);
             let synonym = request.include_synonyms.then(|| ConfigSynonym {
                 name: name.clone(),
                 value: value.clone(),
@@ -120,7 +130,8 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
                 ..Default::default()
             }
         };
-        let configs = found.iter().flatten().filter(|(key, _)| is_wanted(key)).map(describe).collect();
+        let all = found.as_mut().map(std::mem::take).unwrap_or_default();
+        let configs = all.into_iter().filter(|(key, _)| is_wanted(key)).map(describe).collect();
         let (error, message) = codes::outcome(found);
         resources.push(DescribedResource { error, message, kind, name, configs });
     }

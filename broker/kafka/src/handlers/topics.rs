@@ -1,10 +1,11 @@
 //! `CreateTopics`, `DeleteTopics` and `CreatePartitions`.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use futures::future::BoxFuture;
 use tidemill_broker_core::{limits::MAX_PARTITIONS, names::topic_name, quoted};
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{Replication, TopicConfig, TopicRecord, user::Permission};
+use tidemill_types::{Replication, TopicConfig, TopicName, TopicRecord, user::Permission};
 
 use super::metadata::brokers;
 use crate::{
@@ -19,17 +20,48 @@ use crate::{
 /// The partition count of a topic that is created without one, as in Kafka.
 pub(super) const DEFAULT_PARTITIONS: u32 = 1;
 
-/// A topic as the quorum has it now, with the owner of its claim.
-pub(super) async fn existing(call: &Call, name: &str) -> Result<(TopicRecord, Option<String>), Refusal> {
-    call.check_topic(Permission::Describe, name)?;
-    let found = call.broker.admin().current_topics(&call.ctx, &[topic_name(name)?]).await?.pop();
-    match found {
-        Some((topic, control))
-            if !topic.name.is_internal() && control.as_ref().is_none_or(|c| c.tombstone.is_none()) =>
-        {
-            Ok((topic, control.and_then(|c| c.claim).map(|claim| claim.owner)))
-        }
-        _ => Err(Refusal(Code::UNKNOWN_TOPIC_OR_PARTITION, format!("topic {} does not exist", quoted(name)))),
+/// Topics as the quorum had them after the request began, each with the owner of its claim. They are read together, because a
+/// query for each would cost more than the rest of the request.
+pub(super) struct CurrentTopics(Result<BTreeMap<TopicName, Option<Claimed>>, Refusal>);
+
+/// A topic and the owner of its claim.
+type Claimed = (TopicRecord, Option<String>);
+
+impl CurrentTopics {
+    /// Invalid names, and topics that the caller may not describe, are left out.
+    pub(super) fn read<'a>(call: &'a Call, names: &[&str]) -> BoxFuture<'a, Self> {
+        let names: BTreeSet<TopicName> = names.iter().filter_map(|name| topic_name(name).ok()).collect();
+        Box::pin(async move {
+            let (names, mut topics) = (Vec::from_iter(names), BTreeMap::new());
+            if names.is_empty() {
+                return Self(Ok(topics));
+            }
+            let found = match call.broker.admin().current_topics(&call.ctx, &names).await {
+                Ok(found) => found,
+                Err(error) => return Self(Err(error.into())),
+            };
+            for (topic, control) in found {
+                let is_visible =
+                    !topic.name.is_internal() && control.as_ref().is_none_or(|c| c.tombstone.is_none());
+                let owner = control.and_then(|c| c.claim).map(|claim| claim.owner);
+                topics.insert(topic.name.clone(), is_visible.then_some((topic, owner)));
+            }
+            Self(Ok(topics))
+        })
+    }
+
+    /// Whether a topic has this name, even one that is being deleted.
+    fn is_taken(&self, name: &TopicName) -> Result<bool, Refusal> {
+        Ok(self.0.as_ref().map_err(Refusal::clone)?.contains_key(name))
+    }
+
+    /// One of the topics that were read.
+    pub(super) fn get(&self, call: &Call, name: &str) -> Result<&Claimed, Refusal> {
+        call.check_topic(Permission::Describe, name)?;
+        let key = topic_name(name)?;
+        self.0.as_ref().map_err(Refusal::clone)?.get(&key).and_then(Option::as_ref).ok_or_else(|| {
+            Refusal(Code::UNKNOWN_TOPIC_OR_PARTITION, format!("topic {} does not exist", quoted(name)))
+        })
     }
 }
 
@@ -40,8 +72,9 @@ pub(super) async fn unclaimed(
     name: &str,
 ) -> Result<TopicRecord, Refusal> {
     call.check_topic(permission, name)?;
-    match existing(call, name).await? {
-        (topic, None) => Ok(topic),
+    let current = CurrentTopics::read(call, &[name]).await;
+    match current.get(call, name)? {
+        (topic, None) => Ok(topic.clone()),
         (_, Some(owner)) => {
             Err(Refusal(Code::POLICY_VIOLATION, format!("topic {name} is owned by {owner}; change it there")))
         }
@@ -54,11 +87,15 @@ pub(crate) async fn create(call: Call, request: CreateTopicsRequest) -> CreateTo
     for topic in &request.topics {
         *counts.entry(topic.name.clone()).or_default() += 1;
     }
+    // A creation finds out by itself whether the name is taken.
+    let names: Vec<&str> =
+        if request.validate_only { counts.keys().map(String::as_str).collect() } else { Vec::new() };
+    let current = CurrentTopics::read(&call, &names).await;
     let mut topics = Vec::new();
     for topic in request.topics {
         let name = topic.name.clone();
         let created = match counts.remove(&name) {
-            Some(1) => create_one(&call, topic, request.validate_only).await,
+            Some(1) => create_one(&call, &current, topic, request.validate_only).await,
             Some(_) => Err(Refusal::invalid("the request names this topic twice")),
             None => continue,
         };
@@ -155,7 +192,12 @@ async fn definition(call: &Call, topic: NewTopic) -> Result<(u32, HashMap<String
     Ok((partitions, config))
 }
 
-async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
+async fn create_one(
+    call: &Call,
+    current: &CurrentTopics,
+    topic: NewTopic,
+    validate_only: bool,
+) -> Result<CreatedTopic, Refusal> {
     let asked = topic.name.clone();
     if validate_only {
         // It declares nothing. As in Kafka, it also tells the client whether it may create the topic.
@@ -172,7 +214,7 @@ async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result
         let info = call.broker.admin().create_topic(&call.ctx, &asked, partitions, &config, false).await?;
         created.id = names::topic_uuid(&call.broker, info.topic.id);
         warnings::log(call, &asked, None, &stored);
-    } else if !call.broker.admin().current_topics(&call.ctx, &[name]).await?.is_empty() {
+    } else if current.is_taken(&name)? {
         return Err(Refusal(Code::TOPIC_ALREADY_EXISTS, format!("topic {asked} already exists")));
     } else {
         call.broker.tenants().validate_partitions(&call.ctx, &asked, partitions).await?;
