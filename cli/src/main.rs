@@ -16,7 +16,6 @@ use std::process::ExitCode;
 use tidemill_cli_common::output;
 
 fn main() -> ExitCode {
-    tidemill_runtime::heap::keep_freed();
     let result = args::parse().and_then(|(cli, matches)| commands::run(cli, &matches));
     let code = match result {
         Ok(()) => ExitCode::SUCCESS,

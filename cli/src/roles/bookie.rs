@@ -103,7 +103,7 @@ impl Role for Bookie {
     }
 
     fn allocator_settings(_config: &BookieConfig) -> Option<String> {
-        Some(super::allocator::few_arenas())
+        Some(super::allocator::for_bookie(super::allocator::cpus()))
     }
 
     fn check(config: &BookieConfig) -> Result<(), CliError> {

@@ -205,7 +205,7 @@ impl Role for Broker {
     }
 
     fn allocator_settings(config: &BrokerConfig) -> Option<String> {
-        (config.memory_bytes < 256 << 20).then(|| super::allocator::FRUGAL.to_owned())
+        Some(super::allocator::for_broker(config.memory_bytes, super::allocator::cpus()))
     }
 
     fn routes(listen: SocketAddr) -> axum::Router {
