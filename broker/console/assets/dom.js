@@ -111,6 +111,8 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
       redraw();
       status.replaceChildren();
       content.className = "";
+      // Rendering may have started another refresh.
+      if (turn !== latest) return;
     } catch (error) {
       if (turn !== latest) return;
       [content.className, waitMs, current] = ["stale", REFRESH_MS, null];
@@ -130,11 +132,22 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
   return Object.assign(h("div", {}, status, content), { refresh, redraw });
 }
 
-/** Buttons that change `state.page`. @param {{page: number}} state @param {number} total @param {() => void} refresh */
-export function pager(state, total, refresh) {
-  if (total <= PAGE && state.page === 0) return null;
+/** The index of the page that the URL's parameter `key` names. */
+export const rememberedPage = (key = "page") => (/^[1-9]\d{0,8}$/.test(remembered(key)) ? remembered(key) - 1 : 0);
+
+/** Buttons that change `state.page` and the URL's parameter `key`. @param {{page: number}} state @param {number} total @param {() => void} refresh */
+export function pager(state, total, refresh, key = "page") {
+  const lastPage = Math.max(0, Math.ceil(total / PAGE) - 1);
+  function go(page) {
+    state.page = Math.max(0, Math.min(page, lastPage));
+    remember({ [key]: state.page > 0 && state.page + 1 });
+    refresh();
+  }
+  // The table has shrunk, or the link is old.
+  if (state.page > lastPage) go(lastPage);
+  if (lastPage === 0) return null;
   const [first, last] = [state.page * PAGE, Math.min(total, (state.page + 1) * PAGE)];
-  const turn = (text, step, disabled) => h("button", { disabled, click: () => { state.page += step; refresh(); } }, text);
+  const turn = (text, step, disabled) => h("button", { disabled, click: () => go(state.page + step) }, text);
   return h("div", { class: "controls" }, turn("Previous", -1, first === 0), turn("Next", 1, last >= total),
     muted(`${count(first + 1)} to ${count(last)} of ${count(total)}`));
 }
@@ -165,7 +178,7 @@ export function searchableList({ title, noun, load, heads, row, empty, none, sor
   const key = (name) => (title ? `${noun}.${name}` : name);
   const state = {
     search: title ? "" : remembered("search"),
-    page: /^[1-9]\d{0,8}$/.test(remembered(key("page"))) ? remembered(key("page")) - 1 : 0,
+    page: rememberedPage(key("page")),
     sort: heads.some((spec) => spec[1] === remembered(key("sort")) && Array.isArray(spec)) ? remembered(key("sort")) : sort,
     reverse: remembered(key("reverse")) === "true",
   };
@@ -184,7 +197,7 @@ export function searchableList({ title, noun, load, heads, row, empty, none, sor
     missingBrokers(data.missing),
     data.incomplete && problem("Some brokers or coordinators did not respond, so this list may be incomplete."),
     data.total > 0 ? table(heads.map(head), data.rows.map(row)) : muted(state.search ? `No ${noun} match. Try a shorter search.` : nothing),
-    pager(state, data.total, refresh),
+    pager(state, data.total, list.refresh, key("page")),
   ], { everyMs });
   if (title) return section(title, list);
   const input = (event) => {

@@ -1,7 +1,7 @@
 // The exchange pages.
 
 import { read } from "./api.js";
-import { code, facts, field, h, link, live, muted, numeric, ownership, problem, searchableList, section, show, table } from "./dom.js";
+import { code, facts, field, h, link, live, muted, numeric, ownership, problem, remember, remembered, searchableList, section, show, table } from "./dom.js";
 import { count, duration, some } from "./format.js";
 
 /** Each refresh asks the quorum for its revision. */
@@ -55,16 +55,22 @@ export function bindingsOf(name) {
 function router(name) {
   const result = h("div", { "aria-live": "polite" }, muted("Nothing is published."));
   let latest = 0;
-  async function submit(event) {
+  function submit(event) {
     event.preventDefault();
+    remember({ ...Object.fromEntries(new FormData(form)), route: true });
+    explain();
+  }
+  async function explain() {
     const turn = ++latest;
-    const shown = await read("route", { ...Object.fromEntries(new FormData(event.target)), name }).then(routes, (error) => problem(error.message));
+    const shown = await read("route", { ...Object.fromEntries(new FormData(form)), name }).then(routes, (error) => problem(error.message));
     if (turn === latest) show(result, shown);
   }
   const form = h("form", { class: "controls", submit },
     field("Routing key", h("input", { name: "key" })),
     field("Headers, one NAME=VALUE per line", h("textarea", { name: "headers", rows: "1" })),
     h("button", { class: "primary" }, "Route"));
+  for (const input of form.querySelectorAll("input, textarea")) input.value = remembered(input.name);
+  if (remembered("route")) explain();
   return section("Where would a message go?", form, result);
 }
 

@@ -3,9 +3,9 @@
 import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
 import { deadLettersOf } from "./dead-letters.js";
-import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, problem, searchableList, section, table } from "./dom.js";
+import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, problem, rememberedPage, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
-import { groupFailures, isGroupStuck, isStalled, partitionTrend, recordLink, stalled, trendOrStuck, userText } from "./progress.js";
+import { groupFailures, isGroupStuck, isStalled, nextRecordLink, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
 function stateOf({ paused, members, settled }) {
   if (paused) return h("strong", { class: "bad" }, "paused");
@@ -93,9 +93,9 @@ function shiftOffset(name, { topic, partition }) {
 
 /** @param {string} name */
 export function group(name) {
-  const [state, lag, trend] = [{ page: 0 }, backlog("Lag in records", name, () => page.redraw()), trends()];
+  const [state, lag, trend] = [{ page: rememberedPage() }, backlog("Lag in records", name, () => page.redraw()), trends()];
   // Kafka's consumers report no failures, so a stalled partition leads to its record too.
-  const committed = (p) => (isStalled(p) ? recordLink(p, p.committed, count(p.committed)) : count(p.committed));
+  const committed = (p) => (isStalled(p) ? nextRecordLink(p, count(p.committed)) : count(p.committed));
   const row = (owner) => (p) => [link("topics", p.topic), p.partition, committed(p), count(p.end), count(p.lag),
     partitionTrend(p), stalled(p.stalledMs), userText(p.client) ?? "none", !owner && p.committed != null && shiftOffset(name, p)];
   async function load() {

@@ -2,9 +2,12 @@
 
 import { act, read, session } from "./api.js";
 import { redriveToGroup } from "./dead-letters.js";
-import { action, actions, code, field, h, live, muted, problem, section } from "./dom.js";
+import { action, actions, code, field, h, live, muted, problem, remember, remembered, rememberedPage, section } from "./dom.js";
 import { some } from "./format.js";
-import { defaultsParameter, defaultsToggle, readWhole, record } from "./record.js";
+import { defaultsParameter, defaultsToggle, openWhole, readWhole, record, showExpanded } from "./record.js";
+
+/** The URL keeps the starts of this many pages, which is how far Previous leads back after a reload. */
+const URL_STARTS = 50;
 
 /** What an action on selected messages did, and why it skipped the others. */
 function outcome({ messages, skipped, remaining }, past) {
@@ -16,7 +19,9 @@ function outcome({ messages, skipped, remaining }, past) {
 /** @param {string} name */
 export function messages(name) {
   /** Where this page and each one before it begins. The first page has no entry. */
-  const starts = [];
+  const starts = remembered("from").split(",").filter(Boolean).slice(-URL_STARTS);
+  /** The pages between the first one and those in `starts`. */
+  let omitted = starts.length > 0 ? Math.max(0, rememberedPage() - starts.length) : 0;
   /** Only messages on the page can be selected, so that an action never takes one that is out of sight. */
   const selected = new Set();
 
@@ -27,6 +32,23 @@ export function messages(name) {
     denied = { rows: [], denial: error.message };
     return denied;
   });
+
+  /** @returns {import("./record.js").Entry} */
+  const entry = (row) => ({ id: row.position, row, load: (more) => readWhole("message", { name, from: row.position, ...more }) });
+
+  async function find(position) {
+    const { rows: [row] } = await read("messages", { name, from: position, ...defaultsParameter() });
+    if (row?.position !== position) throw new Error(`Message ${position} is no longer in the queue.`);
+    return entry(row);
+  }
+
+  const earlier = h("div", { class: "earlier" });
+  let isRestored = false;
+
+  function forgetExpanded() {
+    remember({ expanded: false });
+    earlier.replaceChildren();
+  }
 
   const boxes = () => [...list.querySelectorAll(".message > input")];
 
@@ -47,6 +69,7 @@ export function messages(name) {
   async function run(operation, parameters, past) {
     const result = await act(operation, { name, ...parameters });
     selectAll(false);
+    forgetExpanded();
     list.refresh();
     return outcome({ skipped: [], ...result }, past);
   }
@@ -83,7 +106,7 @@ export function messages(name) {
 
   function message(row) {
     const { position, state, deliveries, error } = row;
-    const view = record(row, { load: (more) => readWhole("message", { name, from: position, ...more }) });
+    const view = record(entry(row));
     const line = view.querySelector("summary");
     if (state !== "available") line.firstChild.after(h("em", {}, state));
     line.after(h("div", {},
@@ -102,11 +125,14 @@ export function messages(name) {
     const turn = (text, disabled, change) => h("button", { disabled, click() {
       if (starts.length !== here) return;
       change();
+      if (starts.length === 0) omitted = 0;
+      remember({ from: starts.slice(-URL_STARTS).join(), page: starts.length > 0 && omitted + starts.length + 1 });
+      forgetExpanded();
       list.refresh();
     } }, text);
     return (next || here > 0) && h("div", { class: "controls", "data-next": next ?? "" },
       turn("First", here === 0, () => starts.splice(0)), turn("Previous", here === 0, () => starts.pop()),
-      turn("Next", !next, () => starts.push(next)), muted(`Page ${here + 1}`));
+      turn("Next", !next, () => starts.push(next)), muted(`Page ${omitted + here + 1}`));
   }
 
   function empty(next) {
@@ -117,6 +143,8 @@ export function messages(name) {
   const list = live(load, ({ rows, next, denial }) => {
     const shown = new Set(rows.map((row) => row.position));
     for (const position of selected) if (!shown.has(position)) selected.delete(position);
+    if (!isRestored) queueMicrotask(() => showExpanded(earlier, [...shown], find));
+    isRestored = true;
     toolbar.hidden = rows.length === 0;
     redriveAll.hidden = !rows.some((row) => row.deadLetter && !row.deadLetter.isOfGroup);
     const groups = [...new Set(rows.filter((row) => row.deadLetter?.isOfGroup).map((row) => row.deadLetter.queue))];
@@ -128,5 +156,6 @@ export function messages(name) {
       pager(next),
     ];
   });
-  return section("Messages", actions(redriveAll, purge, defaults), toolbar, list);
+  if (remembered("open")) openWhole(find(remembered("open")));
+  return section("Messages", actions(redriveAll, purge, defaults), toolbar, earlier, list);
 }

@@ -1,7 +1,7 @@
 // The mirror pages.
 
 import { read } from "./api.js";
-import { code, facts, h, link, live, missingBrokers, muted, numeric, ownership, pager, searchableList, section, table } from "./dom.js";
+import { code, facts, h, link, live, missingBrokers, muted, numeric, ownership, pager, rememberedPage, searchableList, section, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 
 /** Each refresh reads the quorum and asks every broker. */
@@ -46,7 +46,7 @@ function groups(m) {
 
 /** @param {string} name */
 export function mirror(name) {
-  const state = { page: 0 };
+  const state = { page: rememberedPage() };
   const row = (maxLagMs) => (t) => [link("topics", t.name), t.reason ? marked(false, `${t.state}: ${t.reason}`) : t.state, t.promotion,
     count(t.partitions), lag(t.lagMs, maxLagMs), count(t.lagOffsets), count(t.lostOffsets)];
   const details = live(() => read("mirror", { name, ...state }), (m) => [

@@ -20,11 +20,14 @@ export const stalled = (ms) => (ms >= NOTABLE_STALL_MS ? duration(ms) : "");
 export const isStalled = (p) => p.client != null && p.stalledMs >= NOTABLE_STALL_MS;
 
 /** A link that opens the record at `offset` of a partition, or its oldest one. */
-export function recordLink({ topic, partition }, offset, text = offset == null ? "oldest" : `offset ${offset}`) {
+function recordLink({ topic, partition }, offset, text = offset == null ? "oldest" : `offset ${offset}`, open = true) {
   const url = new URL(href("topics", topic), location.href);
-  for (const [name, value] of Object.entries({ partition, from: offset ?? "earliest", open: true })) url.searchParams.set(name, value);
+  for (const [name, value] of Object.entries({ partition, from: offset ?? "earliest", open })) url.searchParams.set(name, value);
   return h("a", { href: url.pathname + url.search }, text);
 }
+
+/** A link to the record that a group reads next. Its committed offset may be that of a transaction's marker. */
+export const nextRecordLink = (p, text) => recordLink(p, p.committed, text, "next");
 
 function failureCells(failures) {
   if (!failures) return [0, "", ""];
@@ -63,7 +66,7 @@ export function groupFailures(name, group) {
   const records = failingRecords(name, group);
   return failing.length + failed.length + records.length > 0 && section("Failures",
     failing.length > 0 && table(["Failing partition", "Next record", numeric("No progress for"), ...failureHeads()],
-      failing.map((p) => [place(p), recordLink(p, p.committed), duration(p.stalledMs), ...failureCells(p.failures)])),
+      failing.map((p) => [place(p), nextRecordLink(p), duration(p.stalledMs), ...failureCells(p.failures)])),
     failingTotal > failing.length && muted(`${some(failingTotal, "partition")} are failing in all.`),
     records,
     failed.length > 0 && table(["Member", ...failureHeads()], failed.map((m) => [userText(m.client), ...failureCells(m.failures)])));

@@ -15,6 +15,8 @@ const WINDOW = 64 << 10;
 const HEADERS = 20;
 /** How long a browser has to start saving a download. */
 const SAVE_MS = 10_000;
+/** Expanded records that the URL keeps. A reload may need a request for each. */
+const EXPANDED = 10;
 const TOMBSTONE = "no value (tombstone)";
 
 const plain = (content) => visible(content.text ?? content.hex);
@@ -162,18 +164,30 @@ function decodedPart(name, load, file) {
 }
 
 /** Reads the whole of a record of `row.topic`. */
-const loader = ({ topic, topicId = "", partition, offset }) => (more) => readWhole("record", { name: topic, topicId, partition, offset, ...more });
+export const loader = ({ topic, topicId = "", partition, offset }) => (more) => readWhole("record", { name: topic, topicId, partition, offset, ...more });
 
-/** A dialog is not replaced when the list behind it refreshes, and closing it frees the record. */
-export async function openWhole(row, load = loader(row)) {
-  const [title, content] = [`Record ${row.partition}/${row.offset}`, h("div", {}, muted("Loading…"))];
-  const close = h("button", { type: "button", click: () => dialog.close() }, "Close");
-  const dialog = h("dialog", { class: "whole", "aria-label": title, close: () => dialog.remove() },
-    h("div", { class: "controls" }, h("h2", {}, title), muted(time(row.timeMs)), close), content);
+/**
+ * A record or message of a list. `id` names it in the URL, and `load` returns the result of `readWhole`.
+ * `row` has the fields of `records::parts`, `topic`, `partition`, `offset` and `timeMs`.
+ * @typedef {{id: string, row: any, load: (parameters?: object) => Promise<any>}} Entry
+ */
+
+/** A dialog is not replaced when the list behind it refreshes, and closing it frees the record. @param {Entry | Promise<Entry>} entry */
+export async function openWhole(entry) {
+  const [title, written, content] = [h("h2", { id: "whole-title" }, "Record"), muted(), h("div", {}, muted("Loading…"))];
+  function close() {
+    dialog.remove();
+    remember({ open: false });
+  }
+  const dialog = h("dialog", { class: "whole", "aria-labelledby": title.id, close },
+    h("div", { class: "controls" }, title, written, h("button", { type: "button", click: () => dialog.close() }, "Close")), content);
   document.body.append(dialog);
   dialog.showModal();
   try {
-    const [file, decoded] = [`${row.topic ?? "message"}-${row.partition}-${row.offset}`, h("div", {})];
+    const { row, load } = await entry;
+    title.append(` ${row.partition}/${row.offset}`);
+    written.append(time(row.timeMs));
+    const [file, decoded] = [`${row.topic}-${row.partition}-${row.offset}`, h("div", {})];
     show(content, [decoded, parts(await load(), file)]);
     const withSchema = ["value", "key"].filter((name) => row[name]?.decoded || row[name]?.undecodable);
     show(decoded, await Promise.all(withSchema.map((name) => decodedPart(name, load, file))));
@@ -182,18 +196,37 @@ export async function openWhole(row, load = loader(row)) {
   }
 }
 
+const expanded = () => remembered("expanded").split(",").filter(Boolean).slice(-EXPANDED);
+
 /**
- * One line that opens to a preview. `row` has the fields of `records::parts`, `partition`, `offset` and `timeMs`.
- * The whole record is read from `row.topic` (and `row.topicId`, if it is known), or with `load`, which returns the result of `readWhole`.
- * @param {any} row @param {{load?: (parameters?: object) => Promise<any>}} [options]
+ * Shows in `element` those expanded records of the URL that are not among `shownIds`, or why they are gone.
+ * @param {HTMLElement} element @param {string[]} shownIds @param {(id: string) => Promise<Entry>} find
  */
-export function record(row, options) {
+export async function showExpanded(element, shownIds, find) {
+  const before = remembered("expanded");
+  const others = expanded().filter((id) => !shownIds.includes(id));
+  const views = await Promise.all(others.map((id) => find(id).then(record, (error) => problem(error.message))));
+  if (before === "" || remembered("expanded") !== before) return;
+  show(element, views.length > 0 && [muted("Opened earlier, and not on this page:"), views]);
+  (views.length > 0 ? element : element.parentElement?.querySelector("details[open]"))?.scrollIntoView({ block: "center" });
+}
+
+/** One line that opens to a preview. @param {Entry} entry */
+export function record(entry) {
+  const { id, row } = entry;
   const { key, value, deadLetter: dead, topic, partition, offset } = row;
-  const load = options?.load ?? (topic == null ? null : loader(row));
   const place = `${partition}/${offset}`;
-  const identity = `${topic ?? ""}/${place}`;
-  return h("details", {},
-    h("summary", { "data-key": identity }, h("span", { class: "muted" }, place), h("span", { class: "muted wide-only" }, time(row.timeMs)),
+  const identity = `${topic}/${place}`;
+  function toggle(event) {
+    const others = expanded().filter((other) => other !== id);
+    remember({ expanded: (event.currentTarget.parentElement.open ? others : [...others, id]).join() });
+  }
+  function open() {
+    remember({ open: id });
+    openWhole(entry);
+  }
+  return h("details", { open: expanded().includes(id) },
+    h("summary", { "data-key": identity, click: toggle }, h("span", { class: "muted" }, place), h("span", { class: "muted wide-only" }, time(row.timeMs)),
       value?.undecodable && absent("not decoded"), key && h("strong", {}, shortened(key)), shortened(value)),
     dead && [
       h("p", {}, "Dead letter from ", dead.isOfGroup ? ["group ", link("groups", dead.queue)] : link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
@@ -206,5 +239,5 @@ export function record(row, options) {
     row.headerCount > row.headers.length && muted(`Only the first ${row.headers.length} of ${some(row.headerCount, "header")} are shown.`),
     decodedPreview("Value", value),
     value?.decoded ? h("details", {}, h("summary", { "data-key": `raw ${identity}` }, "Raw value"), preview(value)) : preview(value),
-    load && h("p", {}, h("button", { type: "button", "data-key": `whole ${identity}`, click: () => openWhole(row, load) }, "Whole record")));
+    h("p", {}, h("button", { type: "button", "data-key": `whole ${identity}`, click: open }, "Whole record")));
 }

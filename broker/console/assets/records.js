@@ -3,16 +3,38 @@
 import { act } from "./api.js";
 import { code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
 import { count, some } from "./format.js";
-import { defaultsParameter, defaultsToggle, openWhole, record } from "./record.js";
+import { defaultsParameter, defaultsToggle, loader, openWhole, record, showExpanded } from "./record.js";
 
 /** A search pauses at this many matches, and following drops the oldest records beyond it. */
 const KEPT = 500;
 const WAIT_MS = 1_000;
 /** How often a request is repeated while a partition is unavailable. */
 const RETRIES = 10;
+/** The longest cursor that is put into the URL. Proxies refuse a URL of several kilobytes. */
+const URL_CURSOR = 2_000;
 
 const OPPOSITE = { older: "newer", newer: "older" };
 const wait = () => new Promise((resolve) => { setTimeout(resolve, WAIT_MS); });
+
+/** @returns {import("./record.js").Entry} */
+function entry(topic, topicId, listed) {
+  const row = { ...listed, topic, topicId };
+  return { id: `${row.partition}/${row.offset}`, row, load: loader(row) };
+}
+
+/** The record at an offset or a time. With `orNext`, an offset between two records stands for the later one. */
+async function findRecord(name, partition, from, orNext = false) {
+  const page = await act("records", { name, partition, from, direction: "newer", ...defaultsParameter() });
+  const { rows: [row], first: [first], end: [end] } = page;
+  const offset = /^\d+$/.test(from) ? Number(from) : null;
+  const place = `Record ${partition}/${offset}`;
+  if (offset != null && offset < first) throw new Error(`${place} no longer exists. The partition now starts at offset ${first}.`);
+  if (row && (offset == null || orNext || row.offset === offset)) return entry(name, page.topicId, row);
+  if (!row && (page.failure || page.remaining > 0)) throw new Error(`Partition ${partition} could not be read: ${page.failure?.message ?? "it is too slow"}.`);
+  if (offset == null) throw new Error(`Partition ${partition} has no such record.`);
+  if (offset >= end) throw new Error(`${place} does not exist yet. The partition ends at offset ${end}.`);
+  throw new Error(`${place} no longer exists, or its offset belongs to a transaction's marker or an aborted record.`);
+}
 
 /** @param {string} name */
 export function browser(name) {
@@ -33,6 +55,7 @@ export function browser(name) {
 
   function begin(next) {
     [activity, error] = [next, null];
+    remember({ follow: next === "follow", ...(next === "follow" && { older: false, newer: false }) });
     draw();
     return ++latest;
   }
@@ -44,17 +67,19 @@ export function browser(name) {
     [edges[page.direction], last] = [page.cursor, page];
   }
 
-  /** Reads one page, or searches until the end. */
+  /** Reads one page, or searches until the end. Returns true unless it was interrupted. */
   async function run() {
     const turn = begin("scan");
     for (let retries = 0; ;) {
-      const page = await request(scan.direction, edges?.[scan.direction], scan.until).catch((e) => e);
+      const page = await request(scan.direction, edges?.[scan.direction] ?? scan.cursor, scan.until).catch((e) => e);
       if (turn !== latest) return;
       const failed = page instanceof Error;
       error = failed ? page.message : null;
       if (!failed) {
         // The records that are shown stay until there are others to show.
-        add(page, !edges || (scan.replace && page.rows.length > 0));
+        const isTurned = scan.replace && page.rows.length > 0;
+        if (edges && isTurned && scan.isTurn) rememberPage(page);
+        add(page, !edges || isTurned);
         scan.replace &&= page.rows.length === 0;
         scan.direction = page.direction;
         // A search of a busy topic would otherwise never end.
@@ -73,19 +98,36 @@ export function browser(name) {
     }
     activity = null;
     draw();
-    openLinked();
+    return true;
   }
 
-  /** A link from a group or a queue asks for the first record of its page. */
-  function openLinked() {
-    if (!remembered("open")) return;
-    remember({ open: false });
-    if (rows.length > 0) openWhole({ ...rows.at(-1), topic: name, topicId: last.topicId });
+  /** Puts the start of a page into the URL, or removes it, and forgets the records that were open. */
+  function rememberPage(page) {
+    const cursor = page?.start.join(".");
+    remember({ older: false, newer: false, expanded: false, ...(cursor?.length <= URL_CURSOR && { [page.direction]: cursor }) });
+    earlier.replaceChildren();
   }
 
-  function start(direction) {
-    scan = { direction, until: null, replace: true, advanced: 0, scanned: 0, remaining: null };
-    run();
+  /** Shows what the URL names. */
+  async function restore() {
+    const [open, isFollowing] = [remembered("open"), remembered("follow")];
+    const find = (id) => findRecord(name, id.split("/")[0], id.split("/")[1] ?? "");
+    // A link from a group or a queue names its record with the form's fields.
+    if (["true", "next"].includes(open)) openWhole(findRecord(name, query.partition || 0, query.from, open === "next"));
+    else if (open) openWhole(find(open));
+    if (!await startAtUrl() || !last) return;
+    showExpanded(earlier, rows.map((row) => entry(name, last.topicId, row).id), find);
+    if (isFollowing) follow();
+  }
+
+  function startAtUrl() {
+    const direction = Object.keys(OPPOSITE).find(remembered) ?? "";
+    return start(direction, direction ? remembered(direction).split(".") : null);
+  }
+
+  function start(direction, cursor) {
+    scan = { direction, cursor, isTurn: direction !== "", until: null, replace: true, advanced: 0, scanned: 0, remaining: null };
+    return run();
   }
 
   function resume() {
@@ -136,20 +178,21 @@ export function browser(name) {
     if (!from.value && (key.value || text.value)) from.value = "earliest";
     query = Object.fromEntries(new FormData(form));
     remember(query);
+    rememberPage(null);
     restart();
   }
 
   function restart() {
     [rows, last, edges] = [[], null, null];
     drawRows();
-    start("");
+    startAtUrl();
   }
 
   function drawRows() {
     // A search reads the partitions one after another.
     const sorted = isSearch() && last?.end.length > 1 ? rows.toSorted((a, b) => b.timeMs - a.timeMs) : rows;
     defaults.update(rows);
-    show(list, sorted.map((row) => record({ ...row, topic: name, topicId: last.topicId })));
+    show(list, sorted.map((row) => record(entry(name, last.topicId, row))));
   }
 
   const fraction = () => (scan.remaining === 0 ? 1 : scan.advanced / (scan.advanced + (scan.remaining ?? 1)));
@@ -206,7 +249,7 @@ export function browser(name) {
   const [stop, more] = [button("Stop", () => begin(null)), button("Continue", resume)];
   const followButton = button("Follow", () => (activity === "follow" ? begin(null) : follow()));
   const defaults = defaultsToggle(restart);
-  const [list, status] = [h("div", {}), h("div", {})];
+  const [list, earlier, status] = [h("div", {}), h("div", { class: "earlier" }), h("div", {})];
   const form = h("form", { class: "controls", submit },
     field("Partition", h("input", { name: "partition", type: "number", min: "0", placeholder: "all" })),
     field("From offset or time", h("input", { name: "from", placeholder: "latest, earliest, 120, -1h" })),
@@ -215,6 +258,6 @@ export function browser(name) {
     h("button", { class: "primary" }, "Browse"));
   for (const input of form.querySelectorAll("input")) input.value = remembered(input.name);
   query = Object.fromEntries(new FormData(form));
-  start("");
-  return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more, defaults), status, list), { load });
+  restore();
+  return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more, defaults), status, earlier, list), { load });
 }

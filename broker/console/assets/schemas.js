@@ -2,7 +2,7 @@
 
 import { read } from "./api.js";
 import { diff } from "./diff.js";
-import { code, facts, h, href, live, muted, numeric, ownership, pager, remembered, searchableList, section, table } from "./dom.js";
+import { code, facts, h, href, live, muted, numeric, ownership, pager, remembered, rememberedPage, searchableList, section, table } from "./dom.js";
 import { count, indented, visible } from "./format.js";
 
 /** Each refresh reads the quorum. */
@@ -57,7 +57,7 @@ function compareLink(name, shown, other) {
 
 /** @param {string} name */
 export function subject(name) {
-  const [state, compared] = [{ page: 0, version: remembered("version") }, remembered("compare")];
+  const [state, compared] = [{ page: rememberedPage(), version: remembered("version") }, remembered("compare")];
   const row = (s) => (v) => [subjectLink(name, v.version, `Version ${v.version}`), v.version === s.version ? "current" : v.state, v.id,
     v.version !== s.shown.version && compareLink(name, s.shown.version, v.version)];
   const load = () => Promise.all([read("subject", { name, ...state }), compared && read("subject", { name, version: compared })]);

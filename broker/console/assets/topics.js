@@ -1,7 +1,7 @@
 // The topic pages.
 
 import { act, declaredName, read } from "./api.js";
-import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, shownName, table } from "./dom.js";
+import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, rememberedPage, searchableList, section, shownName, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
 import { queueState, queuesOf } from "./queues.js";
@@ -80,7 +80,7 @@ function goTo(records) {
 
 /** @param {string} name */
 export function topic(name) {
-  const state = { page: 0 };
+  const state = { page: rememberedPage() };
   const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
     p.error && h("span", { class: "bad" }, p.error)];
   const details = live(() => read("topic", { name, ...state }), (t) => [

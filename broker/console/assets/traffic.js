@@ -2,7 +2,7 @@
 
 import { read } from "./api.js";
 import { chart } from "./chart.js";
-import { h, live, missingBrokers, muted } from "./dom.js";
+import { h, live, missingBrokers, muted, remember, remembered } from "./dom.js";
 import { bytes, clock, count, duration } from "./format.js";
 
 /** The brokers take a sample this often. */
@@ -34,11 +34,13 @@ function charts(history) {
 }
 
 export function traffic() {
-  let [, spanMs] = SPANS[1];
+  const [, defaultMs] = SPANS[1];
+  let spanMs = SPANS.find(([, ms]) => String(ms / MINUTE_MS) === remembered("minutes"))?.[1] ?? defaultMs;
   const view = live(() => read("traffic", { spanMs }), charts, { everyMs: SAMPLE_MS });
   const buttons = SPANS.map(([label, ms]) => h("button", { "aria-pressed": String(ms === spanMs), click: () => choose(ms) }, label));
   function choose(ms) {
     spanMs = ms;
+    remember({ minutes: ms !== defaultMs && ms / MINUTE_MS });
     buttons.forEach((button, i) => button.setAttribute("aria-pressed", String(SPANS[i][1] === ms)));
     view.refresh();
   }
