@@ -2,7 +2,7 @@
 
 import { read } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, clock, count } from "./format.js";
+import { bytes, clock, count, timeZone } from "./format.js";
 
 /** The chart of a backlog has this many values, each for this long. */
 const [SLOTS, SLOT_MS] = [120, 5_000];
@@ -52,7 +52,7 @@ export function chart({ title, names, format, samples, range, times }) {
   });
   const attributes = { viewBox: `0 0 ${slots - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `${title}: ${latest.join(", ")}` };
   const legend = h("div", {}, latest.map((text, i) => h("span", { class: `series-${i}` }, text)));
-  const scale = h("p", { class: "muted" }, h("span", {}, range), h("span", {}, `peak ${format(peak)}`));
+  const scale = h("p", { class: "muted" }, h("span", {}, `${range}, times in ${timeZone}`), h("span", {}, `peak ${format(peak)}`));
   const grid = [0, 50].map((y) => shape("line", { x2: slots - 1, y1: y, y2: y }));
   const ticks = times.length < 3 ? times : [times[0], times[Math.floor(times.length / 2)], times.at(-1)];
   const plot = h("div", { class: "plot" },

@@ -46,6 +46,9 @@ export function time(ms) {
 /** The local time of day. @param {number} ms */
 export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
 
+/** The time zone of `clock`. */
+export const timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 /** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
 export function indented(text) {
   try {

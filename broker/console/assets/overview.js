@@ -40,7 +40,7 @@ function diskUse(bookie, disk) {
 function members(cluster, disks) {
   const up = (ok, text) => h("span", { class: ok ? "good" : "bad" }, text);
   const { repair, offload } = cluster;
-  return h("div", { class: "grid" },
+  return h("div", { class: "grid wide" },
     section("Brokers", table(["Name", "State", numeric("Partitions")],
       cluster.brokers.map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
     section("Bookies", table(["Name", "State", numeric("Ledgers"), "Disk use"],

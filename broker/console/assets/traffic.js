@@ -3,7 +3,7 @@
 import { read } from "./api.js";
 import { chart } from "./chart.js";
 import { h, live, missingBrokers, muted, remember, remembered } from "./dom.js";
-import { bytes, clock, count, duration } from "./format.js";
+import { bytes, clock, count, duration, timeZone } from "./format.js";
 
 /** The brokers take a sample this often. */
 const SAMPLE_MS = 5_000;
@@ -14,7 +14,7 @@ const SPANS = [["10 minutes", 10 * MINUTE_MS], ["2 hours", 120 * MINUTE_MS], ["6
 function restartNote({ points, stepMs }) {
   const partial = points.findIndex((point) => point.brokers === points.at(-1).brokers);
   return partial > 1 && partial * stepMs > MINUTE_MS
-    && muted(`A broker started at about ${clock(points[partial].endMs - stepMs)}. Any traffic that it had before is not included.`);
+    && muted(`A broker started at about ${clock(points[partial].endMs - stepMs)} (${timeZone}). Any traffic that it had before is not included.`);
 }
 
 function charts(history) {
