@@ -83,14 +83,48 @@ export function ownership(owner) {
 /** Replaces the children of `element`, and keeps the reader's place in it. */
 export const show = (element, children) => replaceKeepingPlace(element, nodes(children));
 
+/** Whether the error says that the object is missing, or hidden from the user. */
+const isGone = (error) => error.status === 403 || error.status === 404;
+
+/** The main part of the page of a topic, group, queue or exchange. */
+let mainPart = null;
+
+/** A further part of a page awaits this before it shows an error. If the object itself is gone, only the main part says so. */
+export const checkObject = (error) => (isGone(error) ? mainPart?.refresh() : null);
+
 /**
- * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once, and `redraw()` renders the same data again.
- * After an error, the last content stays, dimmed, and `failed` is called. A denial removes it.
+ * The page of an object. Its main part is `live(load, render, options)`, and `parts(main)` returns that among the others.
+ * While the object is gone, the page shows only the main part's error.
+ */
+export function objectPage(load, render, parts, options) {
+  const page = h("div", {});
+  let isShown = false;
+  function showParts() {
+    if (!isShown) show(page, parts(mainPart));
+    isShown = true;
+  }
+  function failed(error) {
+    if (!isGone(error) || !isShown) return;
+    isShown = false;
+    show(page, mainPart);
+    document.querySelector("dialog")?.close();
+  }
+  mainPart = live(load, (data) => {
+    showParts();
+    return render(data);
+  }, { ...options, failed });
+  showParts();
+  return page;
+}
+
+/**
+ * An element that shows `render(await load())` and refreshes itself until it is removed. `refresh()` does so at once, and `redraw()` renders
+ * the same data again. After an error, the last content stays, dimmed, and `failed` is called. A denial or a missing object removes it.
  * @param {() => Promise<any>} load @param {(data: any) => unknown} render
  */
 export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } = {}) {
   const [status, content] = [h("div", {}), h("div", {}, muted("Loading…"))];
-  let [timer, latest, shown, current] = [0, 0, "", null];
+  let [timer, latest, shown, current, pending] = [0, 0, "", null, null];
   function redraw() {
     if (!current) return;
     const next = h("div", {}, render(current.data));
@@ -100,7 +134,13 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
       show(content, [...next.childNodes]);
     }
   }
+  /** Resolves when the latest request has been shown, even if it has replaced this one. */
   async function refresh() {
+    let awaited;
+    pending = update();
+    while (awaited !== pending) await (awaited = pending);
+  }
+  async function update() {
     clearTimeout(timer);
     const turn = ++latest;
     let waitMs = everyMs;
@@ -114,22 +154,26 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
       // Rendering may have started another refresh.
       if (turn !== latest) return;
     } catch (error) {
+      if (element !== mainPart) await checkObject(error);
       if (turn !== latest) return;
       [content.className, waitMs, current] = ["stale", REFRESH_MS, null];
-      failed();
-      if (error.status === 403) [shown, waitMs] = ["", DENIED_MS];
+      failed(error);
+      if (isGone(error)) shown = "";
+      if (error.status === 403) waitMs = DENIED_MS;
       const advice = { 403: "Ask an administrator for access.", 404: "Choose a section above to see what exists." }[error.status] ?? "This page keeps trying.";
       const text = `${error.message.replace(/\.?$/, ".")} ${advice}`;
       if (status.textContent !== text) status.replaceChildren(problem(text));
       if (!shown) content.replaceChildren();
     }
     timer = setTimeout(function next() {
+      if (!element.isConnected) return;
       if (document.hidden) timer = setTimeout(next, REFRESH_MS);
       else refresh();
     }, waitMs);
   }
+  const element = Object.assign(h("div", {}, status, content), { refresh, redraw });
   refresh();
-  return Object.assign(h("div", {}, status, content), { refresh, redraw });
+  return element;
 }
 
 /** The index of the page that the URL's parameter `key` names. */

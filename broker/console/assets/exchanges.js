@@ -1,7 +1,7 @@
 // The exchange pages.
 
 import { read } from "./api.js";
-import { code, facts, field, h, link, live, muted, numeric, ownership, problem, remember, remembered, searchableList, section, show, table } from "./dom.js";
+import { checkObject, code, facts, field, h, link, live, muted, numeric, objectPage, ownership, problem, remember, remembered, searchableList, section, show, table } from "./dom.js";
 import { count, duration, some } from "./format.js";
 
 /** Each refresh asks the quorum for its revision. */
@@ -62,7 +62,10 @@ function router(name) {
   }
   async function explain() {
     const turn = ++latest;
-    const shown = await read("route", { ...Object.fromEntries(new FormData(form)), name }).then(routes, (error) => problem(error.message));
+    const shown = await read("route", { ...Object.fromEntries(new FormData(form)), name }).then(routes, async (error) => {
+      await checkObject(error);
+      return problem(error.message);
+    });
     if (turn === latest) show(result, shown);
   }
   const form = h("form", { class: "controls", submit },
@@ -77,7 +80,7 @@ function router(name) {
 /** @param {string} name */
 export function exchange(name) {
   const row = (binding) => [[destination(binding), stopped(binding.stopped)], optional(binding.key), optional(binding.filter), optional(binding.owner)];
-  const summary = live(() => read("exchange", { name }), (x) => [
+  const render = (x) => [
     ownership(x.owner),
     x.warnings.map(warning),
     h("section", {}, facts([
@@ -93,6 +96,6 @@ export function exchange(name) {
         ? table(["Destination", "Key", "Headers", "Owner"], x.rows.map(row))
         : muted("There are none that you may see. Add one with ", code(`tidemill exchange bind ${name} --queue QUEUE`), "."),
       x.more && muted(`Only the first ${x.rows.length} are shown. `, code(`tidemill exchange bindings ${name}`), " lists all.")),
-  ], { everyMs: EXCHANGES_MS });
-  return [router(name), summary];
+  ];
+  return objectPage(() => read("exchange", { name }), render, (main) => [router(name), main], { everyMs: EXCHANGES_MS });
 }

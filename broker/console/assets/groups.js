@@ -3,7 +3,7 @@
 import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
 import { deadLettersOf } from "./dead-letters.js";
-import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, problem, rememberedPage, searchableList, section, table } from "./dom.js";
+import { action, actions, code, field, h, link, muted, numeric, objectPage, ownership, pager, problem, rememberedPage, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
 import { groupFailures, isGroupStuck, isStalled, nextRecordLink, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
@@ -93,6 +93,7 @@ function shiftOffset(name, { topic, partition }) {
 
 /** @param {string} name */
 export function group(name) {
+  let page;
   const [state, lag, trend] = [{ page: rememberedPage() }, backlog("Lag in records", name, () => page.redraw()), trends()];
   // Kafka's consumers report no failures, so a stalled partition leads to its record too.
   const committed = (p) => (isStalled(p) ? nextRecordLink(p, count(p.committed)) : count(p.committed));
@@ -103,7 +104,7 @@ export function group(name) {
     lag.add(g.lag);
     return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag, p.earlierLag) })) };
   }
-  const page = live(load, (g) => [
+  const render = (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
     g.paused && h("p", { class: "bad", role: "status" }, "Paused: the members of this group get no records until ", code("tidemill group resume"), " or its manifest resumes it."),
     g.heldBy.length > 0 && h("p", { role: "status" }, `Partitions were added, so newer records wait until the group has finished the older ones of ${g.heldBy.join(", ")}. `, code("tidemill group lift-marks"), " lets it continue out of order."),
@@ -116,6 +117,6 @@ export function group(name) {
     section("Members", g.members.length > 0
       ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [userText(m.client), m.instance, m.partitions, code(m.id)]))
       : muted("No consumer is running, so the lag can only grow.")),
-  ]);
-  return page;
+  ];
+  return objectPage(load, render, (main) => (page = main));
 }

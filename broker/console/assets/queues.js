@@ -4,7 +4,7 @@ import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
 import { workers } from "./connections.js";
 import { ownDeadLetters } from "./dead-letters.js";
-import { action, code, facts, h, link, live, ownership, searchableList } from "./dom.js";
+import { action, code, facts, h, link, objectPage, ownership, searchableList } from "./dom.js";
 import { bindingsOf, stopped, warning } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
@@ -71,13 +71,14 @@ function policiesOf({ policy, operatorPolicy }) {
 
 /** @param {string} name */
 export function queue(name) {
+  let summary;
   const depth = backlog("Backlog", name, () => summary.redraw());
   async function load() {
     const q = await read("queue", { name });
     depth.add(q.available);
     return q;
   }
-  const summary = live(load, (q) => [
+  const render = (q) => [
     ownership(q.owner),
     q.warnings.map(warning),
     !q.temporary && pauseControl(q, summary.refresh),
@@ -102,6 +103,9 @@ export function queue(name) {
     ownDeadLetters(q),
     !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
     depth.chart(stuckPartitions(q.work).length > 0),
-  ]);
-  return [summary, bindingsOf(name), workers(name), messages(name)];
+  ];
+  return objectPage(load, render, (main) => {
+    summary = main;
+    return [summary, bindingsOf(name), workers(name), messages(name)];
+  });
 }

@@ -1,7 +1,7 @@
 // One record or message: a line that opens to a preview, and a dialog with all of its bytes.
 
 import { readBytes } from "./api.js";
-import { code, h, link, muted, problem, remember, remembered, show } from "./dom.js";
+import { checkObject, code, h, link, muted, problem, remember, remembered, show } from "./dom.js";
 import { bytes, count, hex, indented, some, time, visible } from "./format.js";
 import { subjectLink } from "./schemas.js";
 
@@ -192,6 +192,7 @@ export async function openWhole(entry) {
     const withSchema = ["value", "key"].filter((name) => row[name]?.decoded || row[name]?.undecodable);
     show(decoded, await Promise.all(withSchema.map((name) => decodedPart(name, load, file))));
   } catch (error) {
+    await checkObject(error);
     show(content, problem(error.message));
   }
 }

@@ -1,7 +1,7 @@
 // The browser of a topic: pages in both directions, searching and following.
 
 import { act } from "./api.js";
-import { code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
+import { checkObject, code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
 import { count, some } from "./format.js";
 import { defaultsParameter, defaultsToggle, loader, openWhole, record, showExpanded } from "./record.js";
 
@@ -49,9 +49,13 @@ export function browser(name) {
   let focused = null;
   const isSearch = () => Boolean(query.key || query.text);
 
-  // The positions of many partitions do not fit into a URL, so they are sent as a form.
+  // The positions of many partitions do not fit into a URL, so they are sent as a form. An error is returned.
   const request = (direction, cursor, until) => act("records",
-    { ...query, ...defaultsParameter(), name, direction, topicId: last?.topicId ?? "", cursor: cursor?.join(".") ?? "", until: until?.join(".") ?? "" });
+    { ...query, ...defaultsParameter(), name, direction, topicId: last?.topicId ?? "", cursor: cursor?.join(".") ?? "", until: until?.join(".") ?? "" })
+    .catch(async (failure) => {
+      await checkObject(failure);
+      return failure;
+    });
 
   function begin(next) {
     [activity, error] = [next, null];
@@ -71,7 +75,7 @@ export function browser(name) {
   async function run() {
     const turn = begin("scan");
     for (let retries = 0; ;) {
-      const page = await request(scan.direction, edges?.[scan.direction] ?? scan.cursor, scan.until).catch((e) => e);
+      const page = await request(scan.direction, edges?.[scan.direction] ?? scan.cursor, scan.until);
       if (turn !== latest) return;
       const failed = page instanceof Error;
       error = failed ? page.message : null;
@@ -139,7 +143,7 @@ export function browser(name) {
   async function catchUp(turn) {
     // A busy topic grows faster than a page can show, so following it skips ahead, unless the form selects records.
     const skips = !query.from && !isSearch();
-    const page = await (skips ? request("older", null, edges?.newer) : request("newer", edges?.newer)).catch((e) => e);
+    const page = await (skips ? request("older", null, edges?.newer) : request("newer", edges?.newer));
     if (turn !== latest) return false;
     error = page instanceof Error ? page.message : null;
     if (error) return false;
@@ -158,7 +162,7 @@ export function browser(name) {
 
   async function follow() {
     const turn = begin("follow");
-    while (turn === latest) {
+    while (turn === latest && list.isConnected) {
       const hasMore = await catchUp(turn);
       draw();
       if (!hasMore) await wait();

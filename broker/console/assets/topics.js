@@ -1,7 +1,7 @@
 // The topic pages.
 
 import { act, declaredName, read } from "./api.js";
-import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, rememberedPage, searchableList, section, shownName, table } from "./dom.js";
+import { action, actions, code, field, h, link, muted, numeric, objectPage, ownership, pager, rememberedPage, searchableList, section, shownName, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
 import { queueState, queuesOf } from "./queues.js";
@@ -83,14 +83,18 @@ export function topic(name) {
   const state = { page: rememberedPage() };
   const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
     p.error && h("span", { class: "bad" }, p.error)];
-  const details = live(() => read("topic", { name, ...state }), (t) => [
+  let details, records;
+  const browse = h("button", { click: () => goTo(records) }, "Go to the records");
+  const send = sendRecord(name, () => records.load());
+  const render = (t) => [
     topicSchemas(t.schemas),
     section("Configuration", ownership(t.owner) ?? changeSetting("topic", name, details.refresh), readOnly(t.config), protection(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
     section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
-  ]);
-  const records = browser(name);
-  const browse = h("button", { click: () => goTo(records) }, "Go to the records");
-  return [actions(browse, sendRecord(name, records.load)), groupsOf(name), queuesOf(name), details, records];
+  ];
+  return objectPage(() => read("topic", { name, ...state }), render, (main) => {
+    [details, records] = [main, browser(name)];
+    return [actions(browse, send), groupsOf(name), queuesOf(name), details, records];
+  });
 }
