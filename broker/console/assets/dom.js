@@ -107,6 +107,7 @@ export function objectPage(load, render, parts, options) {
     if (!isGone(error) || !isShown) return;
     isShown = false;
     show(page, mainPart);
+    announce();
     document.querySelector("dialog")?.close();
   }
   mainPart = live(load, (data) => {
@@ -251,13 +252,21 @@ export function searchableList({ title, noun, load, heads, row, empty, none, sor
   return h("section", {}, h("div", { class: "controls" }, field(`Search ${noun}`, h("input", { type: "search", value: state.search, input }))), list);
 }
 
+/** Shows the result of an action at the bottom of the window. Without a text, it removes the last one. @param {string} [text] */
+function announce(text) {
+  show(document.getElementById("notice"),
+    text && h("div", { class: "controls good" }, h("span", {}, text), h("button", { click: () => announce() }, "Dismiss")));
+}
+
 /**
- * A button that opens a confirmation dialog. `run` returns the text of the result, or nothing to keep the dialog open.
+ * A button that opens a confirmation dialog. `run` returns the text of a success, or nothing to keep the dialog open.
+ * It throws if the action has failed, even in part, and the dialog then shows why.
  * `key` identifies the button across refreshes, if its label changes or is not unique.
  * @param {string} label @param {() => {body: unknown, confirm: string, run: (button: HTMLElement) => Promise<string | void>}} describe
  */
 export function action(label, describe, key = label) {
   function open() {
+    announce();
     const { body, confirm, run } = describe();
     const [status, button] = [h("div", {}), h("button", { class: "primary" }, confirm)];
     async function submit(event) {
@@ -267,11 +276,13 @@ export function action(label, describe, key = label) {
       try {
         const result = await run(button);
         if (result) {
-          document.getElementById("notice").textContent = result;
           dialog.close();
+          announce(result);
         }
       } catch (error) {
         status.replaceChildren(problem(error.message));
+        status.scrollIntoView({ block: "nearest" });
+        checkObject(error);
       }
       button.disabled = false;
     }

@@ -9,11 +9,14 @@ import { defaultsParameter, defaultsToggle, openWhole, readWhole, record, showEx
 /** The URL keeps the starts of this many pages, which is how far Previous leads back after a reload. */
 const URL_STARTS = 50;
 
-/** What an action on selected messages did, and why it skipped the others. */
-function outcome({ messages, skipped, remaining }, past) {
-  const reasons = [...new Set(skipped)].map((why) => ` Skipped ${some(skipped.filter((other) => other === why).length, "message")}: ${why}.`);
-  if (remaining > 0) reasons.push(` Still here: ${some(remaining, "message")}. A message stays if it is leased, if its queue is full or gone, or if it is from a consumer group.`);
-  return `${some(messages, "message")} ${past}.${reasons.join("")}`;
+/** What an action did. If it has left messages, this throws an error that says why. */
+function outcome({ messages, skipped = [], remaining, causes = [] }, past) {
+  const reasons = [...new Set(skipped)].map((why) => `Skipped ${some(skipped.filter((other) => other === why).length, "message")}: ${why}.`);
+  if (remaining > 0) reasons.push(`Still here: ${some(remaining, "message")}.`);
+  if (remaining > 0 && causes.length === 0) reasons.push("Repeat the redrive. A message stays if its queue is full or gone, or if its topic is compacted or refuses it.");
+  const text = [`${some(messages, "message")} ${past}.`, ...reasons, ...causes].join(" ");
+  if (reasons.length > 0) throw new Error(text);
+  return text;
 }
 
 /** @param {string} name */
@@ -71,7 +74,7 @@ export function messages(name) {
     selectAll(false);
     forgetExpanded();
     list.refresh();
-    return outcome({ skipped: [], ...result }, past);
+    return outcome(result, past);
   }
 
   const redriveSelected = action("Redrive selected", () => {
@@ -79,7 +82,7 @@ export function messages(name) {
     return {
       body: [h("p", {}, `Move ${some(positions.length, "message")} out of `, code(name), "?"), field("To queue (optional)", destination)],
       confirm: "Redrive",
-      run: () => run("redrive-messages", { positions: positions.join(), destination: destination.value.trim() }, "moved"),
+      run: () => run("redrive-messages", { positions: positions.join(), from: starts.at(-1) ?? "", destination: destination.value.trim() }, "moved"),
     };
   });
   const deleteSelected = action("Delete selected", () => {

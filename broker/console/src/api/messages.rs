@@ -14,12 +14,13 @@ use tidemill_types::{
 use super::{
     Call, Reply, dead_letters,
     records::decode::{Row, decode_rows, whole_record},
+    redrive_causes,
 };
 
 /// Messages on one page.
-const PAGE_MESSAGES: u32 = 50;
+pub(super) const PAGE_MESSAGES: u32 = 50;
 
-fn optional(text: &str) -> Option<&str> {
+pub(super) fn optional(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
@@ -49,11 +50,11 @@ fn listed_row(listed: &ListedMessage) -> Row {
 }
 
 /// The queue or the consumer group that gave a dead letter up.
-fn origin(listed: &ListedMessage) -> Option<&str> {
+pub(super) fn origin(listed: &ListedMessage) -> Option<&str> {
     listed.message.dead_letter.as_ref().map(|dead| dead.queue.as_str())
 }
 
-async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, RequestError> {
+pub(super) async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, RequestError> {
     let (queue, from) = (call.text("name").to_owned(), optional(call.text("from")).map(str::to_owned));
     let request = BrowseQueueRequest { queue, from, max_messages, max_bytes: 0 };
     call.broker.queues().consumers().browse_queue(&call.ctx, request).await
@@ -100,9 +101,14 @@ fn outcome(results: &[Result<(), SkipReason>]) -> Value {
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
     let (name, positions, destination) =
         (call.text("name"), positions(call), optional(call.text("destination")));
-    Ok(outcome(
-        &call.broker.queues().admin().redrive_messages(&call.ctx, name, &positions, destination).await?,
-    ))
+    let results =
+        call.broker.queues().admin().redrive_messages(&call.ctx, name, &positions, destination).await?;
+    let mut reply = outcome(&results);
+    if results.contains(&Err(SkipReason::NoDestination)) {
+        let causes = redrive_causes::find(call, |listed| positions.contains(&listed.position));
+        reply["causes"] = json!(Box::pin(causes).await);
+    }
+    Ok(reply)
 }
 
 pub(super) async fn delete(call: &Call<'_>) -> Reply {

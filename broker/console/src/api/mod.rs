@@ -14,6 +14,7 @@ mod policies;
 mod progress;
 mod queues;
 mod records;
+mod redrive_causes;
 mod settings;
 mod subjects;
 mod tenants;

@@ -7,7 +7,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Call, Reply, lists, names::Names, progress};
+use super::{Call, Reply, lists, names::Names, progress, redrive_causes};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -125,5 +125,9 @@ pub(super) async fn redrive(call: &Call<'_>) -> Reply {
         }
     };
     let remaining = call.broker.queues().admin().count_remaining(&call.ctx, call.text("name")).await;
-    Ok(json!({ "messages": moved, "remaining": remaining }))
+    let mut reply = json!({ "messages": moved, "remaining": remaining });
+    if remaining.is_some_and(|count| count > 0) {
+        reply["causes"] = json!(Box::pin(redrive_causes::find(call, |_| true)).await);
+    }
+    Ok(reply)
 }
