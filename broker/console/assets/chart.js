@@ -103,12 +103,12 @@ export function backlog(title, name, loaded) {
       values.set(slot, value);
       for (const old of values.keys()) if (old <= slot - SLOTS) values.delete(old);
     },
-    /** @param {boolean} isStuck A backlog that stays the same is not steady if its application is stuck. */
+    /** @param {boolean} isStuck As in the lists, this replaces the trend. */
     chart(isStuck) {
       const slots = Array.from({ length: SLOTS }, (_, i) => newest - SLOTS + 1 + i);
       const [samples, times] = [slots.map((slot) => [values.get(slot) ?? null]), slots.map((slot) => clock(slot * SLOT_MS))];
       const trend = direction(samples.slice(-TREND_VALUES).flat());
-      return chart({ title, names: [isStuck && trend === "steady" ? "stuck" : trend], format: count, samples, times, range: "last 10 minutes" });
+      return chart({ title, names: [isStuck ? "stuck" : trend], format: count, samples, times, range: "last 10 minutes" });
     },
   };
 }

@@ -5,7 +5,7 @@ import { backlog, trends } from "./chart.js";
 import { deadLettersOf } from "./dead-letters.js";
 import { action, actions, code, field, h, link, muted, numeric, objectPage, ownership, pager, problem, rememberedPage, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
-import { groupFailures, isGroupStuck, isStalled, nextRecordLink, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
+import { groupFailures, isStalled, nextRecordLink, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
 function stateOf({ paused, members, settled }) {
   if (paused) return h("strong", { class: "bad" }, "paused");
@@ -110,9 +110,10 @@ export function group(name) {
     g.heldBy.length > 0 && h("p", { role: "status" }, `Partitions were added, so newer records wait until the group has finished the older ones of ${g.heldBy.join(", ")}. `, code("tidemill group lift-marks"), " lets it continue out of order."),
     groupFailures(name, g),
     deadLettersOf(name, g.deadLetters, page.refresh),
-    lag.chart(isGroupStuck(g)),
+    lag.chart(g.stuck),
     section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", numeric("No progress for"), "Consumer", ""],
       g.rows.map(row(g.owner))),
+      g.total > g.rows.length && muted("The partitions with the largest lag come first."),
       pager(state, g.total, page.refresh)),
     section("Members", g.members.length > 0
       ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [userText(m.client), m.instance, m.partitions, code(m.id)]))

@@ -34,7 +34,7 @@ function failureCells(failures) {
   return [count(failures.count), `${age(failures.lastMs)} ago`, failures.lastError ? userText(failures.lastError) : h("span", { class: "muted" }, "not given, or hidden from you")];
 }
 
-/** The trend of a group or a queue in a list. A backlog that stays the same is not steady if its application is stuck. */
+/** The trend of a group or a queue. A backlog that stays the same is not steady if its application is stuck. */
 export const trendOrStuck = (trend, isStuck) => (isStuck ? warn("stuck") : trend);
 
 /** The same for one partition of a group. */
@@ -43,9 +43,6 @@ export function partitionTrend(p) {
   if (p.failures || p.failingRecord) return warn("failing");
   return isStalled(p) ? warn("stalled") : p.trend;
 }
-
-/** A handler that hangs stalls its partition without a failure. */
-export const isGroupStuck = ({ failing, longestStallMs }) => failing.length > 0 || longestStallMs >= NOTABLE_STALL_MS;
 
 /** A record that only crashes its consumers has no reported failures, so it can be in `rows` without being in `failing`. */
 function failingRecords(name, { failing, rows, deadLetters }) {
@@ -72,7 +69,7 @@ export function groupFailures(name, group) {
     failed.length > 0 && table(["Member", ...failureHeads()], failed.map((m) => [userText(m.client), ...failureCells(m.failures)])));
 }
 
-export const stuckPartitions = (work) => work.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS);
+const stuckPartitions = (work) => work.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS);
 
 export function queueProgress({ name, work }) {
   const partitions = stuckPartitions(work);

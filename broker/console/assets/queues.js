@@ -9,7 +9,7 @@ import { bindingsOf, stopped, warning } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 import { policyLink } from "./policies.js";
-import { queueProgress, stuckPartitions, trendOrStuck } from "./progress.js";
+import { queueProgress, trendOrStuck } from "./progress.js";
 import { changeSetting } from "./settings.js";
 
 /** The state that `tidemill queue list` shows. @param {{state: string}} queue */
@@ -102,7 +102,7 @@ export function queue(name) {
     queueProgress(q),
     ownDeadLetters(q),
     !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
-    depth.chart(stuckPartitions(q.work).length > 0),
+    depth.chart(q.stuck),
   ];
   return objectPage(load, render, (main) => {
     summary = main;

@@ -45,6 +45,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let name = group_name(call.text("name"))?;
     let group = call.broker.groups().group_overview(&call.ctx, &name).await?;
     let earlier = call.broker.statistics().earlier_lags(&call.ctx, &name).await?;
+    let is_stuck = progress::is_listed_as_stuck(call, name.as_str()).await?;
     let dead_letters = Box::pin(dead_letters::rows(call, &group.dead_letters)).await?;
     let row = |p: &PartitionOverview| {
         json!({
@@ -79,10 +80,14 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         .filter(|p| p.failures.is_some() || p.failing.is_some_and(|record| !record.is_dead_letter))
         .collect();
     failing.sort_by_key(|p| std::cmp::Reverse(p.stalled_ms));
-    let running = group.partitions.iter().filter(|p| p.member.is_some() && !p.paused);
+    let mut partitions: Vec<_> = group.partitions.iter().collect();
+    // Rows that fit on one page keep their places. An unknown lag may be the largest.
+    if partitions.len() > PAGE {
+        partitions.sort_by_key(|p| std::cmp::Reverse(p.lag.unwrap_or(i64::MAX)));
+    }
     let holding = group.partitions.iter().filter(|p| p.holds_group).take(10);
     Ok(json!({
-        "longestStallMs": running.map(|p| p.stalled_ms).max(),
+        "stuck": is_stuck,
         "owner": group.owner,
         "paused": call.broker.groups().is_paused(&name),
         "heldBy": holding.map(|p| format!("{}/{}", p.topic, p.partition)).collect::<Vec<_>>(),
@@ -92,7 +97,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         "failing": failing.iter().take(PAGE).copied().map(row).collect::<Vec<_>>(),
         "failingTotal": failing.len(),
         "total": group.partitions.len(),
-        "rows": group.partitions.iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Vec<_>>(),
+        "rows": partitions.into_iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Vec<_>>(),
     }))
 }
 

@@ -58,6 +58,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let mut reply = row(&queue, Some(accounts.stats));
     let work = call.broker.queues().admin().work_report(&call.ctx, &queue.name).await?;
     reply["work"] = progress::work(&queue, &work);
+    reply["stuck"] = json!(progress::is_listed_as_stuck(call, &queue.name).await?);
     reply["ownDeadLetters"] =
         json!(call.broker.queues().admin().count_own_letters(&call.ctx, &queue.name).await?);
     reply["giveUpAfterMs"] = json!(queue.options.give_up_after_ms);

@@ -75,7 +75,10 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (topic, name) = (find(call)?, call.text("name"));
     let query = TopicQuery { names: vec![name.to_owned()], after: None, limit: 1, claimed_only: false };
     let state = call.broker.control().list_topics(&call.ctx, &query).await?.topics.pop();
-    let rows = topic.partitions.iter().skip(call.first_row()?).take(PAGE).map(|p| async move {
+    let mut partitions: Vec<_> = topic.partitions.iter().collect();
+    // A partition without an owner must not be hidden on a later page.
+    partitions.sort_by_key(|p| p.owner.is_some());
+    let rows = partitions.into_iter().skip(call.first_row()?).take(PAGE).map(|p| async move {
         let mut row = match call.broker.offload().partition_tiers(&call.ctx, name, p.index, false).await {
             Ok(t) => json!({
                 "start": t.log_start.0,
