@@ -32,8 +32,8 @@ function createQueue(topic, refresh) {
 
 /** A group's dead-letter topics, each with the next step. @param {string} group @param {object[]} rows @param {() => void} refresh */
 export function deadLettersOf(group, rows, refresh) {
-  const row = ({ topic, written, queue, waiting }) => [link("topics", topic), count(written), queue ? link("queues", queue) : "none", count(waiting),
-    queue ? redriveToGroup(queue, group, refresh) : createQueue(topic, refresh)];
+  const row = ({ topic, written, queue, waiting, mayAct }) => [link("topics", topic), count(written), queue ? link("queues", queue) : "none", count(waiting),
+    mayAct && (queue ? redriveToGroup(queue, group, refresh) : createQueue(topic, refresh))];
   return rows.length > 0 && section("Dead letters", table(["Topic", numeric("Written"), "Queue", numeric("In the queue"), ""], rows.map(row)),
     muted("Written counts from when the group's coordinator started. The queue's page shows each dead letter with its error."));
 }

@@ -98,14 +98,14 @@ export function group(name) {
   // Kafka's consumers report no failures, so a stalled partition leads to its record too.
   const committed = (p) => (isStalled(p) ? nextRecordLink(p, count(p.committed)) : count(p.committed));
   const row = (owner) => (p) => [link("topics", p.topic), p.partition, committed(p), count(p.end), count(p.lag),
-    partitionTrend(p), stalled(p.stalledMs), userText(p.client) ?? "none", !owner && p.committed != null && shiftOffset(name, p)];
+    partitionTrend(p), stalled(p.stalledMs), userText(p.client) ?? "none", !owner && p.mayShift && p.committed != null && shiftOffset(name, p)];
   async function load() {
     const g = await read("group", { name, ...state });
     lag.add(g.lag);
     return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag, p.earlierLag) })) };
   }
   const render = (g) => [
-    ownership(g.owner) ?? actions(resetOffsets(name)),
+    ownership(g.owner) ?? (g.mayReset && actions(resetOffsets(name))),
     g.paused && h("p", { class: "bad", role: "status" }, "Paused: the members of this group get no records until ", code("tidemill group resume"), " or its manifest resumes it."),
     g.heldBy.length > 0 && h("p", { role: "status" }, `Partitions were added, so newer records wait until the group has finished the older ones of ${g.heldBy.join(", ")}. `, code("tidemill group lift-marks"), " lets it continue out of order."),
     groupFailures(name, g),

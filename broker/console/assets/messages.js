@@ -19,7 +19,7 @@ function outcome({ messages, skipped = [], remaining, causes = [] }, past) {
   return text;
 }
 
-/** @param {string} name */
+/** It offers no action until `permit(true)` says that the user may manage the queue. @param {string} name */
 export function messages(name) {
   /** Where this page and each one before it begins. The first page has no entry. */
   const starts = remembered("from").split(",").filter(Boolean).slice(-URL_STARTS);
@@ -29,7 +29,7 @@ export function messages(name) {
   const selected = new Set();
 
   // A user may have the grant to purge without the one to read.
-  let denied = null;
+  let [denied, mayManage] = [null, false];
   const load = () => denied ?? read("messages", { name, from: starts.at(-1) ?? "", ...defaultsParameter() }).catch((error) => {
     if (error.status !== 403) throw error;
     denied = { rows: [], denial: error.message };
@@ -105,7 +105,7 @@ export function messages(name) {
 
   const redriveAll = bulkAction("redrive", "Redrive all", ["Move all dead letters in ", code(name), " back to the queues that they came from?"], "moved back");
   const purge = bulkAction("purge", "Purge", ["Remove all messages from ", code(name), "? This cannot be undone."], "removed");
-  redriveAll.hidden = true;
+  [redriveAll.hidden, purge.hidden] = [true, true];
 
   function message(row) {
     const { position, state, deliveries, error } = row;
@@ -119,7 +119,7 @@ export function messages(name) {
     const box = h("input", { type: "checkbox", value: position, "data-key": `select ${position}`, "aria-label": `Select message ${position}`, change });
     // As a property, the selection does not count as a change of the page.
     box.checked = selected.has(position);
-    return h("div", { class: "message" }, box, view);
+    return h("div", { class: "message" }, mayManage && box, view);
   }
 
   function pager(next) {
@@ -148,9 +148,10 @@ export function messages(name) {
     for (const position of selected) if (!shown.has(position)) selected.delete(position);
     if (!isRestored) queueMicrotask(() => showExpanded(earlier, [...shown], find));
     isRestored = true;
-    toolbar.hidden = rows.length === 0;
-    redriveAll.hidden = !rows.some((row) => row.deadLetter && !row.deadLetter.isOfGroup);
-    const groups = [...new Set(rows.filter((row) => row.deadLetter?.isOfGroup).map((row) => row.deadLetter.queue))];
+    toolbar.hidden = !mayManage || rows.length === 0;
+    const returnable = rows.map((row) => row.deadLetter).filter((dead) => mayManage && dead?.mayReturn);
+    redriveAll.hidden = returnable.every((dead) => dead.isOfGroup);
+    const groups = [...new Set(returnable.filter((dead) => dead.isOfGroup).map((dead) => dead.queue))];
     defaults.update(rows);
     updateToolbar();
     return [
@@ -159,6 +160,12 @@ export function messages(name) {
       pager(next),
     ];
   });
+  function permit(isPermitted) {
+    if (mayManage === isPermitted) return;
+    [mayManage, purge.hidden] = [isPermitted, !isPermitted];
+    list.redraw();
+  }
+
   if (remembered("open")) openWhole(find(remembered("open")));
-  return section("Messages", actions(redriveAll, purge, defaults), toolbar, earlier, list);
+  return Object.assign(section("Messages", actions(redriveAll, purge, defaults), toolbar, earlier, list), { permit });
 }

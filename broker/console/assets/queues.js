@@ -41,7 +41,7 @@ export function queuesOf(topic) {
 }
 
 /** Pauses the queue, or resumes a paused one. */
-function pauseControl({ name, paused }, refresh) {
+function pauseControl({ name, paused, mayManage }, refresh) {
   const [label, operation, question] = paused
     ? ["Resume", "resume", ["Deliver the messages of ", code(name), " again?"]]
     : ["Pause", "pause", ["Stop delivering the messages of ", code(name), "? It still accepts new ones, and they still expire."]];
@@ -50,7 +50,7 @@ function pauseControl({ name, paused }, refresh) {
     refresh();
     return `The queue was ${operation}d.`;
   }
-  return h("div", { class: "controls" }, action(label, () => ({ body: h("p", {}, question), confirm: label, run }), "pause"),
+  return h("div", { class: "controls" }, mayManage && action(label, () => ({ body: h("p", {}, question), confirm: label, run }), "pause"),
     paused && h("p", { class: "bad", role: "status" }, "Paused: this queue accepts messages and delivers none."));
 }
 
@@ -71,14 +71,18 @@ function policiesOf({ policy, operatorPolicy }) {
 
 /** @param {string} name */
 export function queue(name) {
-  let summary;
+  let summary, listed;
   const depth = backlog("Backlog", name, () => summary.redraw());
   async function load() {
     const q = await read("queue", { name });
     depth.add(q.available);
     return q;
   }
-  const render = (q) => [
+  function render(q) {
+    listed.permit(q.mayManage);
+    return describe(q);
+  }
+  const describe = (q) => [
     ownership(q.owner),
     q.warnings.map(warning),
     !q.temporary && pauseControl(q, summary.refresh),
@@ -101,11 +105,11 @@ export function queue(name) {
     ])),
     queueProgress(q),
     ownDeadLetters(q),
-    !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
+    !q.temporary && !q.owner && q.mayManage && changeSetting("queue", name, summary.refresh),
     depth.chart(q.stuck),
   ];
   return objectPage(load, render, (main) => {
-    summary = main;
-    return [summary, bindingsOf(name), workers(name), messages(name)];
+    [summary, listed] = [main, messages(name)];
+    return [summary, bindingsOf(name), workers(name), listed];
   });
 }

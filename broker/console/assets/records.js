@@ -54,6 +54,7 @@ export function browser(name) {
     { ...query, ...defaultsParameter(), name, direction, topicId: last?.topicId ?? "", cursor: cursor?.join(".") ?? "", until: until?.join(".") ?? "" })
     .catch(async (failure) => {
       await checkObject(failure);
+      if (failure.status === 403) [form.hidden, controls.hidden] = [true, true];
       return failure;
     });
 
@@ -253,6 +254,7 @@ export function browser(name) {
   const [stop, more] = [button("Stop", () => begin(null)), button("Continue", resume)];
   const followButton = button("Follow", () => (activity === "follow" ? begin(null) : follow()));
   const defaults = defaultsToggle(restart);
+  const controls = h("div", { class: "controls" }, newer, older, followButton, stop, more, defaults);
   const [list, earlier, status] = [h("div", {}), h("div", { class: "earlier" }), h("div", {})];
   const form = h("form", { class: "controls", submit },
     field("Partition", h("input", { name: "partition", type: "number", min: "0", placeholder: "all" })),
@@ -263,5 +265,5 @@ export function browser(name) {
   for (const input of form.querySelectorAll("input")) input.value = remembered(input.name);
   query = Object.fromEntries(new FormData(form));
   restore();
-  return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more, defaults), status, earlier, list), { load });
+  return Object.assign(section("Records", form, controls, status, earlier, list), { load });
 }

@@ -86,14 +86,20 @@ export function topic(name) {
   let details, records;
   const browse = h("button", { click: () => goTo(records) }, "Go to the records");
   const send = sendRecord(name, () => records.load());
+  [browse.hidden, send.hidden] = [true, true];
+  async function load() {
+    const t = await read("topic", { name, ...state });
+    [browse.hidden, send.hidden] = [!t.may.read, !t.may.write];
+    return t;
+  }
   const render = (t) => [
     topicSchemas(t.schemas),
-    section("Configuration", ownership(t.owner) ?? changeSetting("topic", name, details.refresh), readOnly(t.config), protection(t.config),
+    section("Configuration", ownership(t.owner) ?? (t.may.configure && changeSetting("topic", name, details.refresh)), readOnly(t.config), protection(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
     section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
   ];
-  return objectPage(() => read("topic", { name, ...state }), render, (main) => {
+  return objectPage(load, render, (main) => {
     [details, records] = [main, browser(name)];
     return [actions(browse, send), groupsOf(name), queuesOf(name), details, records];
   });

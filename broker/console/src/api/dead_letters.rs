@@ -13,12 +13,13 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::{Call, PAGE, Reply};
+use super::{Call, PAGE, Reply, grants};
 
-/// A row for each topic in `written`, with a queue that reads it.
+/// A row for each topic in `written`, with a queue that reads it. `may_return` says whether the caller may write to the group's topics.
 pub(super) async fn rows(
     call: &Call<'_>,
     written: &BTreeMap<String, u64>,
+    may_return: bool,
 ) -> Result<Vec<Value>, RequestError> {
     if written.is_empty() {
         return Ok(Vec::new());
@@ -31,7 +32,11 @@ pub(super) async fn rows(
             Some(queue) => call.broker.queues().admin().count_remaining(&call.ctx, queue).await,
             None => None,
         };
-        rows.push(json!({ "topic": topic, "written": count, "queue": queue, "waiting": waiting }));
+        let may_act = match queue {
+            Some(queue) => may_return && grants::may_manage_queue(call, queue),
+            None => grants::may_create_queue(call, topic),
+        };
+        rows.push(json!({ "topic": topic, "written": count, "queue": queue, "waiting": waiting, "mayAct": may_act }));
     }
     Ok(rows)
 }

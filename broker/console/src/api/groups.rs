@@ -11,7 +11,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::ErrorCode;
 
-use super::{Call, PAGE, Reply, dead_letters, lists, progress, records::position};
+use super::{Call, PAGE, Reply, dead_letters, grants, lists, progress, records::position};
 
 /// `None` if the lag of any partition is unknown.
 fn lag(group: &GroupOverview) -> Option<i64> {
@@ -46,7 +46,9 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let group = call.broker.groups().group_overview(&call.ctx, &name).await?;
     let earlier = call.broker.statistics().earlier_lags(&call.ctx, &name).await?;
     let is_stuck = progress::is_listed_as_stuck(call, name.as_str()).await?;
-    let dead_letters = Box::pin(dead_letters::rows(call, &group.dead_letters)).await?;
+    let may_return = grants::may_return_to_group(call, name.as_str(), &group);
+    let dead_letters = Box::pin(dead_letters::rows(call, &group.dead_letters, may_return)).await?;
+    let may_reset = |p: &PartitionOverview| grants::may_reset(call, name.as_str(), &p.topic);
     let row = |p: &PartitionOverview| {
         json!({
             "topic": p.topic,
@@ -58,6 +60,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
             "client": group.members.iter().find(|m| Some(&m.id) == p.member.as_ref()).map(|m| &m.client),
             "stalledMs": p.stalled_ms,
             "paused": p.paused,
+            "mayShift": may_reset(p),
             "failingRecord": p.failing.filter(|record| !record.is_dead_letter).map(|record| {
                 json!({ "offset": record.offset, "sinceMs": record.since_ms, "crashedMs": record.crashed_ms })
             }),
@@ -89,6 +92,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     Ok(json!({
         "stuck": is_stuck,
         "owner": group.owner,
+        "mayReset": !group.partitions.is_empty() && group.partitions.iter().all(may_reset),
         "paused": call.broker.groups().is_paused(&name),
         "heldBy": holding.map(|p| format!("{}/{}", p.topic, p.partition)).collect::<Vec<_>>(),
         "deadLetters": dead_letters,

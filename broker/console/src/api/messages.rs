@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 
 use super::{
-    Call, Reply, dead_letters,
+    Call, Reply, dead_letters, grants,
     records::decode::{Row, decode_rows, whole_record},
     redrive_causes,
 };
@@ -68,8 +68,10 @@ pub(super) async fn page(call: &Call<'_>) -> Reply {
     let mut rows = Vec::new();
     for listed in &page.messages {
         let mut row = listed_row(listed);
-        if origin(listed).is_some_and(|name| groups.contains(name)) {
-            row.json["deadLetter"]["isOfGroup"] = json!(true);
+        if let Some(dead) = &listed.message.dead_letter {
+            let group = groups.get(dead.queue.as_str()).copied();
+            row.json["deadLetter"]["isOfGroup"] = json!(group.is_some());
+            row.json["deadLetter"]["mayReturn"] = json!(grants::may_return(call, &dead.topic, group));
         }
         rows.push((schema_topic(call, &listed.message), row));
     }

@@ -5,6 +5,7 @@ mod caller;
 mod cluster;
 mod dead_letters;
 mod exchanges;
+mod grants;
 mod groups;
 mod lists;
 mod messages;

@@ -7,7 +7,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Call, Reply, lists, names::Names, progress, redrive_causes};
+use super::{Call, Reply, grants, lists, names::Names, progress, redrive_causes};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -59,6 +59,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let work = call.broker.queues().admin().work_report(&call.ctx, &queue.name).await?;
     reply["work"] = progress::work(&queue, &work);
     reply["stuck"] = json!(progress::is_listed_as_stuck(call, &queue.name).await?);
+    reply["mayManage"] = json!(grants::may_manage_queue(call, &queue.name));
     reply["ownDeadLetters"] =
         json!(call.broker.queues().admin().count_own_letters(&call.ctx, &queue.name).await?);
     reply["giveUpAfterMs"] = json!(queue.options.give_up_after_ms);

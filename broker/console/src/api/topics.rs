@@ -15,7 +15,7 @@ use tidemill_types::{
 };
 
 use super::{
-    Call, PAGE, Reply, lists,
+    Call, PAGE, Reply, grants, lists,
     names::{Names, known_queue},
     subjects,
 };
@@ -96,6 +96,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     Ok(json!({
         "owner": state.and_then(|s| s.control?.claim).map(|claim| claim.owner),
         "config": topic.config.iter().collect::<BTreeMap<_, _>>(),
+        "may": grants::of_topic(call, name),
         "schemas": subjects::of_topic(&topic),
         "total": topic.topic.partitions,
         "rows": join_all(rows).await,

@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 use tidemill_queue::{Options, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, user::ResourceKind};
 
-use super::definition::{Definition, dead_letter_queue, topic_names};
+use super::{
+    Catalog,
+    definition::{Definition, dead_letter_queue, topic_names},
+};
 use crate::{
     access::{
         Permission, RequestContext, Resource, authorize, authorize_or_manage, deny, may_describe,
@@ -125,6 +128,30 @@ fn listed_topics(config: &GroupConfig) -> Vec<String> {
 
 fn assigned_topics(config: &GroupConfig) -> BTreeSet<&str> {
     config.static_assignment.iter().map(|assigned| assigned.topic.as_str()).collect()
+}
+
+impl Catalog {
+    /// Whether the caller has the grants to change, pause, purge or redrive the queue `name`. Nothing is audited, so a front can
+    /// choose what it offers.
+    #[must_use]
+    pub fn permits_managing(&self, ctx: &RequestContext, name: &str) -> bool {
+        let Some(queue) = GroupName::new(name).ok().and_then(|name| self.definition(&name).ok()) else {
+            return false;
+        };
+        if crate::names::is_generated_queue_name(name) {
+            return require_caller(ctx).is_ok();
+        }
+        let reads = |topic: &str| ctx.permits(Permission::Read, ResourceKind::Topic, topic);
+        let listed = listed_topics(&queue.record.config);
+        let reaches_sources = if listed.is_empty() {
+            reads(name)
+                || (ctx.permits(Permission::Manage, ResourceKind::Topic, name)
+                    && !ctx.is_denied(Permission::Read, Resource::Topic(name)))
+        } else {
+            listed.iter().all(|topic| reads(topic))
+        };
+        reaches_sources && ctx.permits(Permission::Manage, ResourceKind::Group, name)
+    }
 }
 
 /// Checks `read` on the topics that `config` lists, or `read` or `manage` on a queue's own topic.
