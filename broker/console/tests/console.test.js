@@ -1,4 +1,4 @@
-// The console in headless Chromium, against a real cluster. Screenshots go to the working directory.
+// The console in headless Chromium, against a real cluster. With CONSOLE_SCREENSHOTS=1, screenshots go to the working directory.
 // With CONSOLE_PICTURE set to an absolute path, it also runs traffic for a few minutes and saves a picture there.
 
 import assert from "node:assert/strict";
@@ -56,7 +56,8 @@ const click = (role, name, within = page) => within.getByRole(role, { name, exac
 const confirm = (name) => click("button", name, page.getByRole("dialog"));
 const meter = (bookie) => page.getByRole("meter", { name: `Disk use of ${bookie}` });
 const bookieRow = (bookie) => page.getByRole("row").filter({ hasText: bookie });
-const screenshot = (name) => page.screenshot({ path: `${name}.png` });
+const screenshot = (name, options) => process.env.CONSOLE_SCREENSHOTS && page.screenshot({ path: `${name}.png`, ...options });
+const buttons = () => page.locator("main").getByRole("button").and(page.locator(":not(.sort)")).allTextContents();
 
 async function launch(...flags) {
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
@@ -705,7 +706,7 @@ test("a failing record is one click from its group, and its topic shows groups a
   await see("Showing 2 records");
   await page.getByRole("heading", { name: "Configuration" }).waitFor();
   assert.deepEqual(await page.locator("main h2").allTextContents(), ["Consumer groups", "Queues", "Configuration", "Partitions", "Records"]);
-  await page.screenshot({ path: "topic.png", fullPage: true });
+  await screenshot("topic", { fullPage: true });
   await click("button", "Go to the records");
   assert.equal(await page.evaluate(() => document.activeElement.name), "partition");
 });
@@ -854,7 +855,7 @@ test("records with a schema are decoded, also after their subject is deleted and
     assert.equal(await page.locator("main img").count(), 0);
   }
   await check("topics/sales");
-  await page.screenshot({ path: "decoded.png", fullPage: true });
+  await screenshot("decoded", { fullPage: true });
   const { rows } = await (await fetch(`${cluster.url}api/records?name=sales&from=earliest`)).json();
   assert.match(rows[3].value.undecodable, /60000/);
   assert.deepEqual([rows[4].key.undecodable, rows[4].value, rows[5].value], [undefined, { text: "plain", size: 5, cut: false }, null]);
