@@ -62,7 +62,7 @@ const buttons = () => page.locator("main").getByRole("button").and(page.locator(
 async function launch(...flags) {
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
   browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", ...flags], timeout: LIMIT_MS });
-  page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+  page = await browser.newPage({ viewport: { width: 1200, height: 760 }, timezoneId: "Asia/Tokyo" });
   page.setDefaultTimeout(LIMIT_MS);
   page.on("pageerror", (error) => violations.push(error.message));
   page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && violations.push(message.text()));
@@ -156,8 +156,11 @@ test("dead letters are paged through, and selected ones are redriven or deleted"
   assert.equal(await page.getByRole("checkbox").count(), 3);
   await page.locator("summary", { hasText: bodies[50] }).click();
   await click("button", "Whole record");
+  await page.reload();
   await page.getByRole("dialog").getByText(bodies[50]).first().waitFor();
   await confirm("Close");
+  await see("Page 2");
+  await page.locator("details[open]", { hasText: bodies[50] }).waitFor();
   await box(50).check();
   await click("button", "Redrive selected");
   await confirm("Redrive");
@@ -175,6 +178,109 @@ test("dead letters are paged through, and selected ones are redriven or deleted"
   assert.match(cli(["queue", "delete-messages", "mail-dead", positions[0]]), /1 messages deleted/);
   assert.match(cli(["queue", "redrive", "mail-dead", `--message=${positions[1]}`]), /1 messages moved/);
   assert.throws(() => cli(["queue", "delete-messages", "mail-dead", positions[0]]), /it is not in the queue/);
+});
+
+const isInView = (locator) => locator.evaluate((element) => {
+  const { top, bottom } = element.getBoundingClientRect();
+  return top >= 0 && bottom <= innerHeight && scrollY > 0;
+});
+
+test("a redrive names the queue that is full or gone, and each result is in view", async () => {
+  const failure = (text) => page.getByRole("dialog").getByRole("alert").filter({ hasText: text });
+  cli(["queue", "alter", "mail", "--max-length=2"]);
+  await page.goto(`${cluster.url}queues/mail-dead`);
+  await click("button", "Redrive all");
+  await confirm("Redrive all");
+  const full = failure('0 messages moved back. Still here: 48 messages. Queue "mail" is full: its length limit is 2.');
+  assert.ok(await isInView(full));
+  await screenshot("redrive-refused");
+  cli(["queue", "delete", "mail", "--yes"]);
+  await confirm("Redrive all");
+  await failure('Queue "mail" does not exist.').waitFor();
+  await confirm("Cancel");
+  await page.getByRole("checkbox").first().check();
+  await click("button", "Redrive selected");
+  await confirm("Redrive");
+  await failure(/^0 messages moved.*Queue "mail" does not exist/).waitFor();
+  await confirm("Cancel");
+  await page.getByRole("checkbox").first().check();
+  await click("button", "Delete selected");
+  await confirm("Delete");
+  assert.ok(await isInView(page.getByText("1 message deleted.")));
+  await screenshot("result");
+});
+
+test("a deleted object shows its error once, and offers no action until it exists again", async () => {
+  async function seeOnlyError() {
+    await page.locator("main h2").first().waitFor({ state: "detached" });
+    await page.getByRole("alert").first().waitFor();
+    assert.match(await page.locator("main").innerText(), /^brief\n+[^\n]*\(UNKNOWN_\w+\)\. Choose a section above to see what exists\.$/);
+    assert.deepEqual(await buttons(), []);
+  }
+  cli(["queue", "create", "brief", "--partitions=1"]);
+  await page.goto(`${cluster.url}queues/brief`);
+  await click("button", "Purge");
+  cli(["queue", "delete", "brief", "--yes"]);
+  await seeOnlyError();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  for (const kind of ["groups", "exchanges", "topics"]) {
+    await page.goto(`${cluster.url}${kind}/brief`);
+    await seeOnlyError();
+  }
+  cli(["topic", "create", "brief", "--partitions=1"]);
+  await page.getByRole("button", { name: "Send a test record" }).waitFor();
+  await see("Showing 0 records");
+});
+
+test("an open record survives a reload, and the link of a deleted one says so", async () => {
+  const whole = (offset) => page.getByRole("dialog", { name: `Record 0/${offset}` }).getByText(`entry-${offset}.`).first().waitFor();
+  const expanded = (offset) => page.locator("details[open]", { hasText: `entry-${offset}.` }).waitFor();
+  const produce = (first) => cli(["produce", "brief"], Array.from({ length: 100 }, (_, i) => `entry-${first + i}.\n`).join(""));
+  produce(0);
+  await page.goto(`${cluster.url}topics/brief?partition=0&from=40&open=true`);
+  await whole(40);
+  await page.reload();
+  await whole(40);
+  await confirm("Close");
+  await page.waitForURL((url) => !url.searchParams.has("open"));
+
+  await page.goto(`${cluster.url}topics/brief`);
+  await page.locator("summary", { hasText: "entry-99." }).click();
+  await click("button", "Whole record");
+  // These push the record off the newest page.
+  produce(100);
+  await page.reload();
+  await whole(99);
+  await confirm("Close");
+  await expanded(99);
+  await screenshot("reopened");
+  const newest = page.locator("summary > code").first();
+  await click("button", "Older");
+  await page.waitForURL(/older=/);
+  const before = await newest.textContent();
+  await page.reload();
+  assert.equal(await newest.textContent(), before);
+
+  cli(["topic", "truncate", "brief", "--partition=0", "--before=50", "--yes"]);
+  await page.goto(`${cluster.url}topics/brief?partition=0&from=10&open=true`);
+  await page.getByRole("dialog").getByText("Record 0/10 no longer exists. The partition now starts at offset 50.").waitFor();
+  await screenshot("truncated");
+});
+
+test("a group's lagging partition is on its first page, and a table's page survives a reload", async () => {
+  cli(["topic", "create", "spread", "--partitions=64"]);
+  cli(["group", "reset", "spread-reader", "--topic=spread", "--to=earliest", "--execute"]);
+  cli(["produce", "spread", "--partition=60"], "late\n".repeat(3));
+  await page.goto(`${cluster.url}groups/spread-reader`);
+  await page.locator("tbody tr").first().filter({ hasText: /^spread60033/ }).waitFor();
+  await click("button", "Next");
+  await page.reload();
+  await see("51 to 64 of 64");
+  await page.goto(`${cluster.url}topics/spread?page=9`);
+  await page.waitForURL(/page=2$/);
+  await page.getByRole("cell", { name: "63", exact: true }).waitFor();
+  await page.goto("about:blank");
+  cli(["topic", "delete", "spread", "--yes"]);
 });
 
 test("a paused queue says so, and delivers nothing until it is resumed", async () => {
@@ -279,6 +385,8 @@ test("an exchange shows where a routing key would go", async () => {
   await see("would reach no queue or topic");
   await page.getByLabel("Routing key").fill("cat.png");
   await page.keyboard.press("Enter");
+  await see("would reach 1 destination.");
+  await page.reload();
   await see("would reach 1 destination.");
   await screenshot("exchange");
   await click("link", "jobs");
@@ -479,10 +587,14 @@ test("a search shows its progress, stops, and continues to its end", async () =>
   await click("button", "Newer");
   await see("late straw");
 
+  // A page that notices the deletion starts again with the new topic.
+  await page.route("**/api/topic?*", (route) => route.abort());
+  await see("The broker does not respond.");
   cli(["topic", "delete", "haystack", "--yes"]);
   cli(["topic", "create", "haystack", "--partitions=1"]);
   await click("button", "Follow");
   await see("was deleted and created again");
+  await page.unrouteAll({ behavior: "wait" });
 });
 
 test("open and aborted transactions are left out of pages, searches and whole records", async () => {
@@ -633,7 +745,7 @@ test("a job that keeps failing is shown with its error as text and the commands 
   await click("link", "poisoned");
   await rowWith("poisoned/0").filter({ has: page.getByRole("cell", { name: "10", exact: true }) }).getByText(HOSTILE).waitFor();
   assert.equal(await page.locator("main td img").count(), 0);
-  assert.equal(await page.locator("main").getByText("steady").count(), 0);
+  await page.getByRole("img", { name: /^Backlog: stuck/ }).waitFor();
   await screenshot("stuck-queue");
   const giveUp = await page.getByText(/^tidemill queue dead-letter poisoned /).textContent();
   await click("link", "offset 0");
@@ -669,20 +781,6 @@ test("the overview shows warnings with their runbooks, and problems even without
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("a group's chart says stuck if a partition stalls without a failure", async () => {
-  cli(["topic", "create", "hanging", "--partitions=1"]);
-  cli(["group", "reset", "hanging", "--topic=hanging", "--to=earliest", "--execute"]);
-  // A real stall would take 10 seconds.
-  await page.route("**/api/group?*", async (route) => {
-    const json = await (await route.fetch()).json();
-    assert.equal(json.longestStallMs, null);
-    await route.fulfill({ json: { ...json, longestStallMs: 60_000 } });
-  });
-  await page.goto(`${cluster.url}groups/hanging`);
-  await page.locator("main").getByText("stuck").first().waitFor();
-  await page.unrouteAll({ behavior: "wait" });
-});
-
 test("a failing record is one click from its group, and its topic shows groups and settings first", async () => {
   cli(["topic", "create", "readings", "--partitions=2"]);
   cli(["produce", "readings", "--partition=1"], "21.5\nnot a number\n22.0\n");
@@ -693,10 +791,11 @@ test("a failing record is one click from its group, and its topic shows groups a
     await page.route("**/api/group?*", async (route) => {
       const json = await (await route.fetch()).json();
       const rows = json.rows.filter((p) => p.partition === 1).map((p) => ({ ...p, client: "app", stalledMs: 60_000, failures: isFailing ? failures : null }));
-      await route.fulfill({ json: { ...json, rows, failing: isFailing ? rows : [] } });
+      await route.fulfill({ json: { ...json, rows, stuck: true, failing: isFailing ? rows : [] } });
     });
     await page.goto(`${cluster.url}groups/thermostat`);
     await page.getByRole("link", { name, exact: true }).waitFor();
+    await page.getByRole("img", { name: /^Lag in records: stuck/ }).waitFor();
     if (isFailing) await screenshot("failing-group");
     await click("link", name);
     await page.getByRole("dialog", { name: "Record 1/1" }).getByText("not a number").first().waitFor();
@@ -1086,11 +1185,15 @@ test("the trends and the charts of backlog and lag show the time before the page
     await rowWith("earlier").getByText(/steady|growing/).waitFor();
     await page.unrouteAll({ behavior: "wait" });
   }
+  // No worker reads the queue, so it is no more stuck on its page than in the list.
+  await page.goto(`${cluster.url}queues/earlier`);
+  await page.getByRole("img", { name: /^Backlog: (steady|↑ growing) 7/ }).waitFor();
   cli(["queue", "purge", "earlier", "--yes"]);
   cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=latest", "--execute"]);
   for (const [kind, name] of [["queues", "earlier"], ["groups", "earlier-reader"]]) {
     await page.goto(`${cluster.url}${kind}/${name}`);
     await see("peak 7");
+    await see("times in Asia/Tokyo");
     assert.deepEqual(await page.locator(".axis.values span").allTextContents(), ["8", "4", "0"]);
     assert.match((await page.locator(".axis.times span").allTextContents()).join(), /^(\d\d:\d\d:\d\d,?){3}$/);
     await screenshot(name);
@@ -1168,6 +1271,20 @@ test("the overview shows disk use, and does not wait for it", async () => {
   release();
   assert.equal(await meter("bookie-0").getAttribute("value"), "75");
   assert.equal(await meter("bookie-0").getAttribute("aria-valuetext"), "75%, 150 GiB of 200 GiB");
+  await page.unrouteAll({ behavior: "wait" });
+});
+
+test("the table of bookies fits a window of 1,280 pixels", async () => {
+  await page.route("**/api/cluster?", async (route) => {
+    const json = await (await route.fetch()).json();
+    const bookies = json.bookies.map((bookie, i) => ({ ...bookie, name: `production-eu-bookie-${i}`, state: "ro", load: 123_456 }));
+    await route.fulfill({ json: { ...json, bookies } });
+  });
+  await page.setViewportSize({ width: 1280, height: 760 });
+  await page.goto(cluster.url);
+  await meter("production-eu-bookie-0").waitFor();
+  await screenshot("bookies");
+  assert.ok(await page.locator(".scroll:has(meter)").evaluate((box) => box.scrollWidth <= box.clientWidth));
   await page.unrouteAll({ behavior: "wait" });
 });
 
@@ -1324,11 +1441,11 @@ test("a secure console shows each user what its grants allow", async () => {
   await click("link", "orders-value");
   await see("int32 orders_field");
   await page.goto(`${url}topics/orders`);
-  await click("button", "Send a test record");
-  await confirm("Send");
-  await see("lacks the grant write:topic:orders");
-  await screenshot("denied");
-  await confirm("Cancel");
+  await see("End offset");
+  await see("Showing 2 records");
+  assert.deepEqual(await buttons(), ["Go to the records", "Browse", "Newer", "Older", "Follow", "Show defaults"]);
+  const publish = (bearer) => fetch("/ui/api/publish", { method: "POST", headers: { "tidemill-console": "1", authorization: `Bearer ${bearer}` }, body: "name=orders" }).then((r) => r.text());
+  assert.match(await page.evaluate(publish, token), /lacks the grant write:topic:orders/);
   manage("policy", "set", "payroll-limit", "^payroll$", "max-length=10");
   await click("link", "Policies");
   await see("There are no policies that your grants let you see.");
@@ -1347,6 +1464,22 @@ test("a secure console shows each user what its grants allow", async () => {
   const isAudited = () => log.split("\n").some((line) => ["allowed", "reader", "records", "topic:orders"].every((word) => line.includes(word)));
   while (!isAudited()) await once(child.stderr, "data", { signal: AbortSignal.timeout(LIMIT_MS) });
   assert.deepEqual([await status("session", slow), await status("session", slow)], [200, 429]);
+
+  feed("job\n", "queue", "send", "payroll");
+  manage("group", "reset", "audit", "--topic=orders", "--to=earliest", "--execute");
+  async function offered(path, ...texts) {
+    await page.goto(url + path);
+    for (const text of texts) await see(text);
+    return buttons();
+  }
+  manage("user", "alter", "reader", "--allow=read:queue:payroll", "--allow=describe:group:audit", "--allow=describe:topic:salaries");
+  assert.deepEqual(await offered("topics/salaries", "End offset", "lacks the grant read:topic:salaries"), []);
+  assert.deepEqual(await offered("groups/audit", "End offset"), []);
+  assert.deepEqual(await offered("queues/payroll", "Length limit", /^job$/), []);
+  manage("user", "alter", "reader", "--allow=manage:queue:payroll", "--allow=read:group:audit");
+  await page.getByRole("checkbox").waitFor();
+  assert.deepEqual(await buttons(), ["Pause", "Change a setting", "Purge", "Select page", "Select none", "Redrive selected", "Delete selected"]);
+  assert.deepEqual(await offered("groups/audit", "End offset"), ["Reset offsets", "Shift"]);
 
   manage("user", "delete", "reader", "--yes");
   await see("You were signed out");
