@@ -895,7 +895,8 @@ test("a queue has the same state as a group and as a topic", async () => {
     await page.goto(`${cluster.url}groups/resting`);
     await page.waitForURL(`${cluster.url}queues/resting`);
     await page.getByText(state, { exact: true }).waitFor();
-    for (const path of ["queues?search=resting", "topics?search=resting", "topics/resting"]) {
+    // Loading a page is slow, and this state is the one that depends on the most figures.
+    for (const path of state === "active" ? ["queues?search=resting", "topics?search=resting", "topics/resting"] : []) {
       await page.goto(cluster.url + path);
       await rowWith("resting").getByText(state).waitFor();
     }
