@@ -14,7 +14,7 @@ const MAX_KEPT_BYTES: u64 = 64 << 20;
 /// Larger buffers return to the system when they are freed.
 const MAX_BUFFER_BYTES: u64 = 16 << 20;
 
-pub(super) fn cpus() -> u64 {
+pub(crate) fn cpus() -> u64 {
     std::thread::available_parallelism().map_or(1, |count| count.get() as u64)
 }
 
@@ -32,7 +32,7 @@ pub(super) fn for_bookie(cpus: u64) -> String {
 
 /// A budget is two thirds of the memory limit, so all arenas together keep at most half a budget. They keep it in huge pages, which
 /// glibc requests only for the size that a heap starts with: hence the padding.
-pub(super) fn for_broker(budget_bytes: u64, cpus: u64) -> String {
+pub(crate) fn for_broker(budget_bytes: u64, cpus: u64) -> String {
     if budget_bytes < MIN_KEEPING_BUDGET {
         return FRUGAL.to_owned();
     }
@@ -45,7 +45,7 @@ pub(super) fn for_broker(budget_bytes: u64, cpus: u64) -> String {
 /// Starts the program again with these settings, because glibc reads them only at the start. It keeps its process id.
 ///
 /// It returns `Ok` if there is nothing to do: the user has chosen settings, or `config` is a pipe that cannot be read twice.
-pub(super) fn restart_with(settings: &str, config: Option<&Path>) -> std::io::Result<()> {
+pub(crate) fn restart_with(settings: &str, config: Option<&Path>) -> std::io::Result<()> {
     let is_glibc = cfg!(all(target_os = "linux", target_env = "gnu"));
     if !is_glibc || env::var_os(VARIABLE).is_some() || config.is_some_and(|file| !file.is_file()) {
         return Ok(());

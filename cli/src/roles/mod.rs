@@ -1,6 +1,6 @@
 //! `tidemill meta|bookie|broker`: one role in the foreground, configured by file, environment and flags.
 
-mod allocator;
+pub(crate) mod allocator;
 pub(crate) mod bookie;
 pub(crate) mod broker;
 mod fronts;

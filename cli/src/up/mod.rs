@@ -33,7 +33,10 @@ use self::{
     plan::{Member, Plan},
     wait::unless_stopped,
 };
-use crate::{roles, signals};
+use crate::{
+    roles::{self, allocator},
+    signals,
+};
 
 /// Runs until a signal.
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
@@ -46,6 +49,13 @@ pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
         prints_audit_lines,
         args.audit_log_file.as_deref(),
     )?;
+    // Separate processes choose their own settings, and must not inherit these.
+    if !args.processes
+        && let Err(error) =
+            allocator::restart_with(&allocator::for_broker(plan::BROKER_MEMORY, allocator::cpus()), None)
+    {
+        tracing::warn!(%error, "cannot configure the allocator; reads will be slower");
+    }
     tidemill_runtime::open_files::raise_limit();
     let runtime = runtime()?;
     if !args.processes {

@@ -36,7 +36,7 @@ pub(crate) struct Plan {
 /// Copies of a topic unless it says otherwise.
 const COPIES: u8 = 3;
 /// Memory budget of a broker of `up`, bytes: a quarter of that of a broker with a machine of its own.
-const BROKER_MEMORY: u64 = 256 << 20;
+pub(super) const BROKER_MEMORY: u64 = 256 << 20;
 /// With its reserve, a new bookie then takes 28 MiB instead of 280.
 const FIRST_SEGMENT_BYTES: u64 = 16 << 20;
 
