@@ -4,6 +4,7 @@ import pytest
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, KafkaError, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic, OffsetSpec
 from helpers import WAIT, error_of, poll_until, read
+from test_unacknowledged import metric
 
 
 def config(cluster, name, kind="topic"):
@@ -18,6 +19,18 @@ def alter(cluster, name, key, value, operation=AlterConfigOpType.SET):
 
 def succeed(futures):
     return [future.result() for future in futures.values()]
+
+
+def test_many_configurations_take_one_read_of_the_quorum(cluster, name):
+    cluster.create(name)
+    succeed(alter(cluster, name, "retention.ms", "7200000"))
+    resources = [ConfigResource("topic", topic) for topic in [name, *(f"{name}-{n}" for n in range(500))]]
+    before = metric(cluster, "reads_total", "meta")
+    futures = cluster.admin.describe_configs(resources)
+    assert futures[resources[0]].result()["retention.ms"].value == "7200000"
+    assert {futures[r].exception().args[0].code() for r in resources[1:]} == {KafkaError.UNKNOWN_TOPIC_OR_PART}
+    # The brokers also read for their own work.
+    assert 0 < metric(cluster, "reads_total", "meta") - before < 250
 
 
 def test_the_configuration_of_a_streams_topic(cluster, name):

@@ -41,6 +41,20 @@ async fn every_offset_and_time_is_found_in_both_directions() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_repeated_lookup_by_time_asks_neither_the_quorum_nor_the_bucket() {
+    let t = Tiered::new();
+    let (b, log) = all_tiers(&t).await;
+    for n in [2, 20, 32] {
+        assert_eq!(at_time(&log, NOW_MS + n).await, Ok(Some(n)));
+        let gets = t.store.requests(Operation::Get);
+        b.meta.offline.store(true, Ordering::SeqCst);
+        assert_eq!(at_time(&log, NOW_MS + n + 1).await, Ok(Some(n + 1)));
+        b.meta.offline.store(false, Ordering::SeqCst);
+        assert_eq!(t.store.requests(Operation::Get), gets);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn takeovers_writes_and_hot_reads_do_not_need_the_bucket() {
     let t = Tiered::new();
     all_tiers(&t).await;
