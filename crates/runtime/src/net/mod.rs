@@ -5,6 +5,8 @@ mod address;
 mod admission;
 #[cfg(feature = "server")]
 mod bulk;
+#[cfg(feature = "server")]
+mod coalesced;
 mod dial;
 #[cfg(feature = "server")]
 mod file_share;

@@ -18,6 +18,7 @@ use tower::{Service, ServiceExt};
 
 use super::{
     bulk::{self, On},
+    coalesced::Coalesced,
     watched::{Sent, Watched},
 };
 use crate::defaults;
@@ -77,7 +78,7 @@ where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    connection(&settings(max_streams, defaults::CLIENT_PING_TIMEOUT), io, service, ending)
+    connection(&settings(max_streams, defaults::CLIENT_PING_TIMEOUT), Coalesced::new(io), service, ending)
 }
 
 fn settings(max_streams: u32, ping_timeout: Duration) -> http2::Builder<On> {
