@@ -142,11 +142,11 @@ pub(crate) async fn start(
     let messages = MessagesServer::new(MessagesService(slot.clone())).accept_compressed(Gzip);
     let queues = QueuesServer::new(QueuesService(slot.clone())).accept_compressed(Gzip);
     let router = Routes::default()
-        .add_service(WithLargeMethod {
+        .add_service(Answering(WithLargeMethod {
             paths: &PUBLISH,
             large: messages.clone().max_decoding_message_size(MAX_PUBLISH),
             others: messages.max_decoding_message_size(MAX_MESSAGE),
-        })
+        }))
         .add_service(Receiving::new(
             ProducerServer::new(ProducerService(slot.clone()))
                 .accept_compressed(Gzip)

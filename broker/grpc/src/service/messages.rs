@@ -2,7 +2,10 @@
 
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{BrokerSlot, MAX_REQUESTS_IN_FLIGHT, RequestError, api::PublishBatchRequest};
-use tidemill_proto::v1::{self, messages_server::Messages};
+use tidemill_proto::{
+    direct,
+    v1::{self, messages_server::Messages},
+};
 use tidemill_types::ErrorCode;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -166,9 +169,8 @@ impl Messages for MessagesService {
         let dead_letters = broker.queues().sends().clone();
         let responses =
             broker.messages().consume_stream(&ctx, start, requests, dead_letters).await.map_err(status)?;
-        Ok(Response::new(
-            responses.map(|r| r.map(stream::delivered).map_err(messages::end_of_stream)).boxed(),
-        ))
+        let responses = responses.map(|r| r.map(stream::delivered).map_err(messages::end_of_stream));
+        Ok(direct::fallible_answer(futures::stream::empty().boxed(), responses))
     }
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {

@@ -3,22 +3,33 @@
 use std::task::{Context, Poll};
 
 use tonic::{
-    Response,
+    Response, Status,
     body::Body,
-    codegen::{BoxFuture, Service, http, tokio_stream::Stream},
+    codegen::{
+        BoxFuture, Service, http,
+        tokio_stream::{Stream, StreamExt},
+    },
     server::NamedService,
 };
 
-use super::{Pieced, send::body, swap::Swap};
+use super::{Pieced, send::fallible_body, swap::Swap};
 
 /// An answer of `messages` and the status OK, for a server behind [`Answering`]. The stubs get `stand_in`, which goes nowhere.
 pub fn answer<T, M: Pieced + 'static>(
     stand_in: T,
     messages: impl Stream<Item = M> + Send + 'static,
 ) -> Response<T> {
+    fallible_answer(stand_in, messages.map(Ok))
+}
+
+/// Like [`answer()`], but the first error ends the answer and becomes its status.
+pub fn fallible_answer<T, M: Pieced + 'static>(
+    stand_in: T,
+    messages: impl Stream<Item = Result<M, Status>> + Send + 'static,
+) -> Response<T> {
     let ok = http::HeaderMap::from_iter([(super::STATUS, http::HeaderValue::from_static("0"))]);
     let mut response = Response::new(stand_in);
-    response.extensions_mut().insert(Swap::new(body(messages, Some(ok))));
+    response.extensions_mut().insert(Swap::new(fallible_body(messages, Some(ok))));
     response
 }
 

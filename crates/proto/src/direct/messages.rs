@@ -9,7 +9,7 @@ use prost::{
 use super::{Pieced, Pieces};
 use crate::{
     bookie::{AddRequest, ReadManyResponse, ReadResponse, ReadRunResponse},
-    v1::{FetchResponse, ProduceFrame},
+    v1::{ConsumeStreamResponse, FetchResponse, FetchedBatch, ProduceFrame},
 };
 
 /// Key and length of a field whose bytes follow.
@@ -92,11 +92,33 @@ impl Pieced for FetchResponse {
             open(1, partition.encoded_len(), out);
             let batches = std::mem::take(&mut partition.batches);
             partition.encode_raw(out.fields());
-            for batch in batches {
-                open(7, batch.encoded_len(), out);
-                fields(batch, 3, |batch| &mut batch.batch, out);
-            }
+            put_batches(7, batches, out);
         }
+    }
+}
+
+impl Pieced for ConsumeStreamResponse {
+    fn put(mut self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        let deliveries = std::mem::take(&mut self.deliveries);
+        self.encode_raw(out.fields());
+        for mut delivery in deliveries {
+            open(2, delivery.encoded_len(), out);
+            let batches = std::mem::take(&mut delivery.batches);
+            let len = delivery.encoded_len();
+            // Decoded records can fill the whole response.
+            out.fields().reserve(len);
+            delivery.encode_raw(out.fields());
+            put_batches(6, batches, out);
+        }
+    }
+}
+
+/// The items of the list with `tag`.
+fn put_batches(tag: u32, batches: Vec<FetchedBatch>, out: &mut Pieces) {
+    for batch in batches {
+        open(tag, batch.encoded_len(), out);
+        fields(batch, 3, |batch| &mut batch.batch, out);
     }
 }
 
@@ -105,7 +127,7 @@ mod tests {
     use super::*;
     use crate::{
         bookie::{AddEntry, Identity, ReadPart, ReadResult},
-        v1::{FetchedBatch, FetchedPartition},
+        v1::{FetchedPartition, PartitionDelivery, Record},
     };
 
     fn pieces_of(message: &(impl Pieced + Clone)) -> Vec<Bytes> {
@@ -164,6 +186,21 @@ mod tests {
                 routed_over: 4,
             });
         }
+    }
+
+    #[test]
+    fn a_delivery_shares_its_large_batches() {
+        let large = Bytes::from(vec![5; 64 << 10]);
+        let batch = |batch| FetchedBatch { base_offset: 3, append_time_ms: 4, batch };
+        let batches = vec![batch("small".into()), batch(large.clone()), batch(vec![6; 10_000].into())];
+        let stored = PartitionDelivery { assignment: 1, batches, isolated: true, ..Default::default() };
+        let records = vec![Record { value: Some("value".into()), ..Default::default() }];
+        let decoded = PartitionDelivery { next_offset: 9, records, ..Default::default() };
+        let deliveries = vec![stored, PartitionDelivery::default(), decoded];
+        let response = ConsumeStreamResponse { deliveries, lost: vec![8], ..Default::default() };
+        same(&ConsumeStreamResponse::default());
+        same(&response);
+        assert_eq!(pieces_of(&response)[1].as_ptr(), large.as_ptr());
     }
 
     #[test]

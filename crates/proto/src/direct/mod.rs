@@ -16,7 +16,7 @@ mod send;
 mod swap;
 
 pub use self::{
-    answer::{Answering, answer},
+    answer::{Answering, answer, fallible_answer},
     ask::ask,
     pieces::Pieces,
     receive::{Inbound, Receiving, gather},

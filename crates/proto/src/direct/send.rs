@@ -10,7 +10,10 @@ use http_body::Frame;
 use tonic::{
     Request, Status,
     body::Body,
-    codegen::{Service, http, tokio_stream::Stream},
+    codegen::{
+        Service, http,
+        tokio_stream::{Stream, StreamExt},
+    },
 };
 
 use super::{Pieces, pieces::JOINED, swap::Swap};
@@ -75,11 +78,20 @@ pub(super) fn body<M: Pieced + 'static>(
     messages: impl Stream<Item = M> + Send + 'static,
     trailers: Option<http::HeaderMap>,
 ) -> Body {
+    fallible_body(messages.map(Ok), trailers)
+}
+
+/// Like [`body`], but the first error ends the messages, and replaces the trailers.
+pub(super) fn fallible_body<M: Pieced + 'static>(
+    messages: impl Stream<Item = Result<M, Status>> + Send + 'static,
+    trailers: Option<http::HeaderMap>,
+) -> Body {
+    let trailers = trailers.map(Ok);
     Body::new(PiecedBody { messages: Box::pin(messages), pieces: Pieces::default(), ended: false, trailers })
 }
 
 struct PiecedBody<S> {
-    trailers: Option<http::HeaderMap>,
+    trailers: Option<Result<http::HeaderMap, Status>>,
     messages: Pin<Box<S>>,
     pieces: Pieces,
     ended: bool,
@@ -87,7 +99,7 @@ struct PiecedBody<S> {
 
 impl<S, M> http_body::Body for PiecedBody<S>
 where
-    S: Stream<Item = M>,
+    S: Stream<Item = Result<M, Status>>,
     M: Pieced,
 {
     type Data = Bytes;
@@ -100,14 +112,19 @@ where
         let me = &mut *self;
         while !me.ended && me.pieces.waiting() < JOINED {
             match me.messages.as_mut().poll_next(cx) {
-                Poll::Ready(Some(message)) => message.put(&mut me.pieces),
+                Poll::Ready(Some(Ok(message))) => message.put(&mut me.pieces),
+                Poll::Ready(Some(Err(status))) => {
+                    let mut trailers = http::HeaderMap::new();
+                    me.trailers = Some(status.add_header(&mut trailers).map(|()| trailers));
+                    me.ended = true;
+                }
                 Poll::Ready(None) => me.ended = true,
                 Poll::Pending => break,
             }
         }
         match me.pieces.take() {
             Some(piece) => Poll::Ready(Some(Ok(Frame::data(piece)))),
-            None if me.ended => Poll::Ready(me.trailers.take().map(|t| Ok(Frame::trailers(t)))),
+            None if me.ended => Poll::Ready(me.trailers.take().map(|t| t.map(Frame::trailers))),
             None => Poll::Pending,
         }
     }
@@ -148,6 +165,19 @@ mod tests {
                 assert!((4..=5).contains(&frames.len()), "{} frames for batches of {len}", frames.len());
             }
         }
+    }
+
+    #[tokio::test]
+    async fn an_error_follows_the_messages_before_it_and_ends_the_body() {
+        let message = || Ok(ProduceFrame { correlation: 1, ..ProduceFrame::default() });
+        let messages = tokio_stream::iter([message(), Err(Status::aborted("why")), message()]);
+        let (mut body, mut frames) = (fallible_body(messages, Some(http::HeaderMap::new())), Vec::new());
+        while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+            frames.push(frame.unwrap());
+        }
+        assert_eq!((frames.len(), frames[0].data_ref().unwrap().len()), (2, 7));
+        let status = Status::from_header_map(frames[1].trailers_ref().unwrap()).unwrap();
+        assert_eq!((status.code(), status.message()), (tonic::Code::Aborted, "why"));
     }
 
     #[tokio::test]
