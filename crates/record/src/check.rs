@@ -18,7 +18,18 @@ use crate::{BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, Timestam
 /// # Errors
 /// The first [`BatchError`] of that list.
 pub fn check(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
-    let header = intact(batch, limits)?;
+    check_contents(batch, intact(batch, limits)?, limits)
+}
+
+/// As [`check()`] without the CRC, for a batch whose CRC this process has just computed.
+///
+/// # Errors
+/// As [`check()`].
+pub fn check_built(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
+    check_contents(batch, check_size(batch, limits)?, limits)
+}
+
+fn check_contents(batch: &[u8], header: BatchHeader, limits: &Limits) -> Result<BatchHeader, BatchError> {
     check_attributes(&header)?;
     let max = i64::from(header.last_offset_delta) + 1;
     check_count(&header, limits, max.max(1), max)?;
@@ -81,16 +92,22 @@ pub fn check_stored(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchE
 /// # Errors
 /// As [`check()`], for these three.
 pub fn intact(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
+    let header = check_size(batch, limits)?;
+    let computed = crc_of(batch);
+    if computed != header.crc {
+        return Err(BatchError::Crc { stored: header.crc, computed });
+    }
+    Ok(header)
+}
+
+#[inline]
+fn check_size(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(batch)?;
     let size = header.size();
     if size > limits.batch {
         return Err(BatchError::TooLarge { field: "batch", bytes: size as u64, max: limits.batch as u64 });
     }
     framing(&header, batch.len())?;
-    let computed = crc_of(batch);
-    if computed != header.crc {
-        return Err(BatchError::Crc { stored: header.crc, computed });
-    }
     Ok(header)
 }
 

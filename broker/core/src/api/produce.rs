@@ -57,6 +57,8 @@ pub enum Payload {
     Records(Vec<Record>, Compression),
     /// One or more encoded record batches, stored unchanged.
     Batches(Bytes),
+    /// Batches that this broker has just encoded, so that their CRCs need no check. Never use it for bytes from a peer.
+    Built(Bytes),
 }
 
 /// One write to one partition.

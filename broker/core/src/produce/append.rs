@@ -68,10 +68,11 @@ impl Append {
             LengthCheck::Needed => batches::mark_client_headers(&mut all).map(|()| all),
             LengthCheck::Done => Ok(all),
         };
+        let split = if matches!(payload, Payload::Built(_)) { batches::split_built } else { batches::split };
         let mut batches = match payload {
-            Payload::Batches(bytes) => {
+            Payload::Batches(bytes) | Payload::Built(bytes) => {
                 let mut inflated = 0;
-                let checked = batches::split(bytes, topic.max_batch, topic.compacted, &mut inflated)
+                let checked = split(bytes, topic.max_batch, topic.compacted, &mut inflated)
                     .and_then(marked)
                     .and_then(|all| writes.check_batch_timing(topic, &all, &mut inflated).map(|()| all));
                 ctx.principal.charge_work(Work::Inflated(inflated));

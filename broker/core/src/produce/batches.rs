@@ -1,7 +1,7 @@
 //! Splits a payload into record batches without copying it, and validates them.
 
 use bytes::Bytes;
-use tidemill_record::{Batch, Limits, batches};
+use tidemill_record::{Batch, BatchError, BatchHeader, Limits, batches, check::check_built};
 use tidemill_types::ErrorCode;
 
 use crate::{error::RequestError, limits};
@@ -17,6 +17,26 @@ pub(super) fn split(
     max_batch: usize,
     keyed: bool,
     inflated: &mut usize,
+) -> Result<Vec<Batch>, RequestError> {
+    split_with(payload, max_batch, keyed, inflated, Batch::complete_and_check)
+}
+
+/// [`split`] for batches that this broker has just encoded. The bookies verify their CRCs as part of the entry's.
+pub(super) fn split_built(
+    payload: Bytes,
+    max_batch: usize,
+    keyed: bool,
+    inflated: &mut usize,
+) -> Result<Vec<Batch>, RequestError> {
+    split_with(payload, max_batch, keyed, inflated, |batch, limits, _| check_built(&batch.bytes, limits))
+}
+
+fn split_with(
+    payload: Bytes,
+    max_batch: usize,
+    keyed: bool,
+    inflated: &mut usize,
+    check: fn(&mut Batch, &Limits, &mut usize) -> Result<BatchHeader, BatchError>,
 ) -> Result<Vec<Batch>, RequestError> {
     if payload.is_empty() {
         return Err(RequestError::missing("batches", "one or more record batches"));
@@ -42,7 +62,7 @@ pub(super) fn split(
             ));
         }
         let mut batch = batch.map_err(|e| RequestError::batch(i, &e))?;
-        batch.complete_and_check(&limits, inflated).map_err(|e| RequestError::batch(i, &e))?;
+        check(&mut batch, &limits, inflated).map_err(|e| RequestError::batch(i, &e))?;
         if keyed {
             check_keys(i, &batch, &limits, inflated)?;
         }
@@ -171,6 +191,18 @@ mod tests {
             let found = split(unset.into(), 1 << 20, false, &mut 0).unwrap();
             assert_eq!((found[0].header.max_timestamp, &found[0].bytes), (9, &complete));
         }
+    }
+
+    #[test]
+    fn a_batch_that_the_broker_has_built_gets_every_check_but_that_of_its_crc() {
+        let code = |payload: BytesMut, keyed| {
+            split_built(payload.freeze(), 2_048, keyed, &mut 0).err().map(|error| error.code())
+        };
+        let mut other_crc = batch(10);
+        other_crc[17] ^= 1;
+        assert_eq!(code(other_crc, false), None);
+        assert_eq!(code(batch(3_000), false), Some(ErrorCode::MessageTooLarge));
+        assert_eq!(code(batch(10), true), Some(ErrorCode::KeyRequired));
     }
 
     #[test]

@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Writes {
-    /// `routed_over` is the number of partitions over which the records were routed by key, or 0. After `OUTCOME_UNKNOWN` or
-    /// `DEADLINE_EXCEEDED` the batch may have been written.
+    /// This broker must have encoded `batch`. `routed_over` is the number of partitions over which the records were routed by key,
+    /// or 0. After `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` the batch may have been written.
     pub(crate) async fn append_at_owner(
         &self,
         ctx: &RequestContext,
@@ -78,7 +78,7 @@ impl Serve for OutcomeQuery {
     }
 }
 
-/// An encoded batch for the owner of its partition.
+/// A batch that this broker has encoded, for the owner of its partition.
 struct WriteBatch {
     topic: String,
     id: PartitionId,
@@ -106,7 +106,7 @@ impl Serve for WriteBatch {
             topic_id: Some(self.id.topic),
             partition: Some(self.id.index),
             epoch: Epoch(0),
-            payload: Payload::Batches(self.batch),
+            payload: Payload::Built(self.batch),
             expired_producer: ExpiredProducer::Refuse,
             routed_over: self.routed_over,
         };
