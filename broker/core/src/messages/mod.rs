@@ -25,7 +25,7 @@ pub use self::consume::DeadLetterWriter;
 pub(crate) use self::consume::cursor::Cursor;
 use self::{
     consume::TRANSFORM_TIMEOUT,
-    publish::{ATOMIC_TIMEOUT, Checksums, ContentWriter, Gates, ProducerPool},
+    publish::{ATOMIC_TIMEOUT, Checksums, ContentWriter, Gates, ProducerPool, Turns},
     submission::Submission,
 };
 use crate::{
@@ -50,6 +50,7 @@ pub struct Messages {
     senders: Mutex<HashMap<PartitionId, mpsc::UnboundedSender<Arc<Submission>>>>,
     /// Selects the partition for records without a key.
     turn: AtomicU32,
+    turns: Turns,
     /// Separate pools, so that transforms whose outputs are unavailable cannot block atomic requests.
     atomic: Arc<ProducerPool>,
     transforms: Arc<ProducerPool>,
@@ -76,6 +77,7 @@ impl Messages {
             consume_budget: node.pools().consuming.clone(),
             senders: Mutex::default(),
             turn: AtomicU32::new(0),
+            turns: Turns::default(),
             atomic: ProducerPool::new("", ATOMIC_TIMEOUT),
             transforms: ProducerPool::new("transform-", TRANSFORM_TIMEOUT),
             checksums: Checksums::default(),

@@ -60,7 +60,7 @@ pub(crate) fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
 }
 
 /// An upper bound on a record's size at any position in a batch.
-fn size_bound(r: &Record) -> usize {
+pub(super) fn size_bound(r: &Record) -> usize {
     // The longest varints: record length 5, attributes 1, timestamp 10, offset 5, key and value lengths 10, header count 5.
     const FRAMING: usize = 36;
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);

@@ -16,6 +16,7 @@ mod sender;
 mod sequenced;
 mod split;
 mod transactional;
+mod turns;
 mod window;
 
 use std::{
@@ -31,8 +32,11 @@ use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, Provenance, partition_
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
 
-use self::routed::Routed;
-use super::{Messages, submission::header_refs};
+use self::{routed::Routed, turns::Turn};
+use super::{
+    Messages,
+    submission::{header_refs, size_bound},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Published, Record, RecordRef, RequestSequence},
@@ -52,6 +56,7 @@ pub(super) use self::{
     gate::Gates,
     outputs::{AcceptedOutputs, OutputBatches},
     producers::ProducerPool,
+    turns::Turns,
 };
 pub(crate) use self::{content::ContentWriter, duplicates::cannot_compare, fingerprint::earlier_fingerprint};
 pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
@@ -202,16 +207,27 @@ impl Messages {
         }
     }
 
-    fn partitioner(&self, topic: &Topic, routing: Routing<'_>) -> Partitioner {
+    /// The turn of a request that has records without a key, and nothing else that decides their partition.
+    fn take_turn(&self, topic: &Topic, routing: Routing<'_>, records: &[Record]) -> Option<Turn> {
+        if routing.partition.is_some() || routing.default_key.is_some() {
+            return None;
+        }
+        let bytes: usize = records.iter().filter(|record| record.key.is_none()).map(size_bound).sum();
+        let next = || self.turn.fetch_add(1, Ordering::Relaxed);
+        (bytes > 0).then(|| self.turns.take(topic.id, bytes, Instant::now(), next))
+    }
+
+    fn partitioner(&self, topic: &Topic, routing: Routing<'_>, turn: Option<&Turn>) -> Partitioner {
         // It holds whatever the topic's setting and owners are by now, because an earlier attempt may have used it.
         let chosen = routing.request.filter(|r| r.topic_id == topic.id).and_then(|r| r.keyless_partition);
-        let keyless = match (chosen, routing.default_key) {
-            (Some(index), _) => index,
-            (None, Some(key)) => partition_for_key(key, topic.count),
-            (None, None) => {
-                let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let keyless = match (chosen, routing.default_key, turn.map(|turn| turn.number)) {
+            (Some(index), ..) => index,
+            (None, Some(key), _) => partition_for_key(key, topic.count),
+            (None, None, Some(turn)) => {
                 self.metadata.local_partition(topic, turn.into()).unwrap_or(turn % topic.count)
             }
+            // No record needs it.
+            (None, None, None) => 0,
         };
         Partitioner { fixed: routing.partition, keyless, count: topic.count }
     }
@@ -245,7 +261,8 @@ impl Messages {
             Err(error) => return Err(error),
         };
 
-        let partitioner = self.partitioner(&topic, routing);
+        let turn = self.take_turn(&topic, routing, &records);
+        let partitioner = self.partitioner(&topic, routing, turn.as_ref());
         let (charge, routed_charge) =
             if ctx.give_up.is_some() { (Arc::default(), Some(charge)) } else { (Arc::new(charge), None) };
         let mut routed = Routed {
@@ -256,6 +273,7 @@ impl Messages {
             charge,
             routed_charge,
             _permits: permits,
+            _turn: turn,
             refusal,
             parts: BTreeMap::new(),
             routes: Vec::new(),

@@ -89,7 +89,7 @@ impl Messages {
             is_pipelined: true,
         };
         let topic = self.routed_topic(&ctx, request.topic, routing).await?;
-        let partitioner = self.partitioner(&topic, routing);
+        let partitioner = self.partitioner(&topic, routing, None);
         let split = Split::scan(request.records, &topic, partitioner)?;
         let trace_headers = if ctx.trace.is_some() { 2 * split.routes.len() } else { 0 };
         pass.follow(Stage::Admitted, ctx.deadline).await?;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use tidemill_record::Provenance;
 
-use super::Partitioner;
+use super::{Partitioner, turns::Turn};
 use crate::{
     access::RequestContext,
     api::{Published, Record},
@@ -29,6 +29,7 @@ pub(super) struct Routed {
     pub(super) routed_charge: Option<Charge>,
     /// Their room in the topic's queues, until they are written.
     pub(super) _permits: Vec<RoomPermit>,
+    pub(super) _turn: Option<Turn>,
     /// Only for a request with a sequence: why it may write nothing, and can only repeat what is stored.
     pub(super) refusal: Option<RequestError>,
     /// The records that are still to be written.
