@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidemill_broker_core::api::Header;
 
 use crate::{
-    limits::is_xml_char,
+    limits::is_xml_text,
     message_attributes::{Attribute, Attributes, base_type, check_name},
 };
 
@@ -61,7 +61,7 @@ pub(crate) fn decode(headers: Vec<Header>) -> (Attributes, Option<String>) {
 
 /// `bytes` as a string, if SQS can carry them as one.
 pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
-    str::from_utf8(bytes).ok().filter(|text| text.chars().all(is_xml_char))
+    str::from_utf8(bytes).ok().filter(|text| is_xml_text(text))
 }
 
 #[cfg(test)]

@@ -36,3 +36,23 @@ pub(crate) fn is_name(text: &str) -> bool {
 pub(crate) fn is_xml_char(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='\u{FFFD}' | '\u{10000}'..)
 }
+
+/// Whether [`is_xml_char`] holds for all of `text`, without decoding it.
+pub(crate) fn is_xml_text(text: &str) -> bool {
+    let is_control = |byte: u8| u8::from(byte < b' ' && byte != b'\t' && byte != b'\n' && byte != b'\r');
+    // A loop without an early exit is vectorised.
+    let controls = text.bytes().fold(0, |found, byte| found | is_control(byte));
+    controls == 0 && !text.contains('\u{FFFE}') && !text.contains('\u{FFFF}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_allowed_if_each_of_its_characters_is() {
+        for c in ('\0'..='\u{900}').chain('\u{FF00}'..='\u{10100}').chain([char::MAX]) {
+            assert_eq!(is_xml_text(&format!("é{c}x")), is_xml_char(c), "{c:?}");
+        }
+    }
+}

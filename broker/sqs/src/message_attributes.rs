@@ -10,7 +10,7 @@ use tidemill_broker_core::quoted;
 
 use crate::{
     error::{Kind, Result, SqsError},
-    limits::{MAX_ATTRIBUTES, is_xml_char},
+    limits::{MAX_ATTRIBUTES, is_xml_char, is_xml_text},
     params::Params,
     protocol::parse_embedded,
 };
@@ -177,6 +177,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), &'static str> {
 
 /// Rejects the characters that SQS does not allow in `what`.
 pub(crate) fn check_characters(text: &str, what: &str) -> Result<()> {
+    if is_xml_text(text) {
+        return Ok(());
+    }
     let Some(c) = text.chars().find(|c| !is_xml_char(*c)) else { return Ok(()) };
     let message = format!(
         "Invalid character #x{:X} in the {what}. The allowed characters are #x9, #xA, #xD, #x20 to #xD7FF, \

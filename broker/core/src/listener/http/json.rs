@@ -16,11 +16,13 @@ pub struct JsonSize {
 impl JsonSize {
     /// Measures `text`.
     #[must_use]
-    pub fn of(text: &[u8]) -> Self {
+    pub fn of(mut text: &[u8]) -> Self {
         let mut size = Self::default();
         let mut is_in_string = false;
         let mut is_escaped = false;
-        for &byte in text {
+        // The release profile would call an unoptimised iterator for each byte.
+        while let &[byte, ref rest @ ..] = text {
+            text = rest;
             is_in_string ^= byte == b'"' && !is_escaped;
             is_escaped = byte == b'\\' && !is_escaped;
             match byte {
