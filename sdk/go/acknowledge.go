@@ -15,9 +15,10 @@ const maxReceipts = 10_000
 
 // acknowledgements lets the receipts that become due while a request is in flight share the next one.
 type acknowledgements struct {
-	client   *Client
 	queue    string
 	detached context.Context // Has the caller's values, and ends only at the time limit of closing.
+	// request makes one request, and may ask for the next messages with it.
+	request func(context.Context, *pb.AcknowledgeRequest) (*pb.SettleResponse, error)
 
 	mu      sync.Mutex
 	pending []*acknowledgement // The first one is in flight.
@@ -59,7 +60,7 @@ func (a *acknowledgements) add(ctx context.Context, receipt string, _ ...grpc.Ca
 func (a *acknowledgements) send(shared *acknowledgement) {
 	ctx, cancel := context.WithTimeout(a.detached, settleTimeout)
 	defer cancel()
-	response, err := a.client.queues.Acknowledge(ctx, &pb.AcknowledgeRequest{Queue: a.queue, Receipts: shared.receipts})
+	response, err := a.request(ctx, &pb.AcknowledgeRequest{Queue: a.queue, Receipts: shared.receipts})
 	shared.refused, shared.err = map[uint32]*pb.Error{}, err
 	for _, refused := range response.GetRefused() {
 		shared.refused[refused.Index] = refused.Error

@@ -61,21 +61,22 @@ func (c *Client) Work(ctx context.Context, config WorkConfig, handler func(conte
 	config.Name, config.Concurrency = displayName(config.Name), max(config.Concurrency, 1)
 	w := &worker{
 		client: c, config: config, handler: handler, handlers: slots{free: config.Concurrency},
-		acknowledgements: acknowledgements{client: c, queue: config.Queue, detached: c.detach(ctx)},
-		free:             make(chan struct{}, config.Concurrency+config.Prefetch), lastOfKey: map[string]*task{},
+		free: make(chan struct{}, config.Concurrency+config.Prefetch), lastOfKey: map[string]*task{},
 	}
+	w.acknowledgements = acknowledgements{queue: config.Queue, detached: c.detach(ctx), request: w.acknowledge}
 	w.addFree(cap(w.free))
 	return c.runHandlers(ctx, w.run)
 }
 
 type worker struct {
-	client  *Client
-	config  WorkConfig
-	handler func(context.Context, Delivery) error
-	fifo    bool
-	free    chan struct{} // One for each further message that the worker may hold, and has granted no credit for.
-	tasks   sync.WaitGroup
-	stop    context.CancelFunc
+	client   *Client
+	config   WorkConfig
+	handler  func(context.Context, Delivery) error
+	fifo     bool
+	free     chan struct{} // One for each further message that the worker may hold, and has granted no credit for.
+	tasks    sync.WaitGroup
+	stopping context.Context
+	stop     context.CancelFunc
 
 	handlers         slots
 	acknowledgements acknowledgements
@@ -83,10 +84,13 @@ type worker struct {
 	mu        sync.Mutex
 	lastOfKey map[string]*task
 	stopErr   error // Why a task has stopped the worker.
+	exhausted bool  // A stream is open, and has used all its credit.
+	taken     int   // How many of the next tasks that finish pass their place to a message from an acknowledgement.
 }
 
 func (w *worker) run(ctx context.Context) error {
 	ctx, w.stop = context.WithCancel(ctx)
+	w.stopping = ctx
 	err := w.connect(ctx)
 	w.stop()
 	w.tasks.Wait()
@@ -161,20 +165,21 @@ func (w *worker) receive(ctx context.Context, b *backoff) error {
 		}
 	}()
 	credit := 0
-	defer func() { w.addFree(credit) }()
+	defer func() {
+		w.setExhausted(false)
+		w.addFree(credit)
+	}()
 	grant := func(request *pb.ReceiveStreamRequest) {
 		for range len(w.free) {
 			<-w.free
 			request.Credit++
 		}
 		credit += int(request.Credit)
+		w.setExhausted(credit <= 0)
 		// A failed Send ends the stream, and Recv returns the reason.
 		_ = stream.Send(request)
 	}
-	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue, AllowRenewal: true, WorkerName: w.config.Name}
-	if w.config.Lease > 0 {
-		first.LeaseMs = new(uint32(milliseconds(w.config.Lease)))
-	}
+	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue, AllowRenewal: true, WorkerName: w.config.Name, LeaseMs: w.leaseMs()}
 	grant(first)
 	for free, stopping := w.free, ctx.Done(); ; {
 		select {
@@ -184,6 +189,7 @@ func (w *worker) receive(ctx context.Context, b *backoff) error {
 			}
 		case response := <-responses:
 			*b, credit = backoff{}, credit-len(response.Messages)
+			w.setExhausted(credit <= 0)
 			w.start(ctx, response)
 		case <-stopping:
 			free, stopping = nil, nil
@@ -195,6 +201,40 @@ func (w *worker) receive(ctx context.Context, b *backoff) error {
 			cancel()
 		}
 	}
+}
+
+// leaseMs returns nil for the queue's lease duration.
+func (w *worker) leaseMs() *uint32 {
+	if w.config.Lease == 0 {
+		return nil
+	}
+	return new(uint32(milliseconds(w.config.Lease)))
+}
+
+func (w *worker) setExhausted(exhausted bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exhausted = exhausted
+}
+
+// acknowledge sends a request. Unless the stream already waits for messages, the request also asks for the next ones, whose leases
+// then share its write.
+func (w *worker) acknowledge(ctx context.Context, request *pb.AcknowledgeRequest) (*pb.SettleResponse, error) {
+	w.mu.Lock()
+	if w.exhausted && w.stopping.Err() == nil {
+		request.ReceiveNext = &pb.ReceiveNext{LeaseMs: w.leaseMs()}
+		w.tasks.Add(1)
+		defer w.tasks.Done()
+	}
+	w.mu.Unlock()
+	response, err := w.client.queues.Acknowledge(ctx, request)
+	if next := response.GetNext(); next != nil {
+		w.mu.Lock()
+		w.taken += len(next.Messages)
+		w.mu.Unlock()
+		w.start(w.stopping, next)
+	}
+	return response, err
 }
 
 func (w *worker) addFree(count int) {
@@ -238,5 +278,9 @@ func (w *worker) finish(t *task, key string) {
 		delete(w.lastOfKey, key)
 	}
 	close(t.done)
-	w.addFree(1)
+	if w.taken > 0 {
+		w.taken--
+	} else {
+		w.addFree(1)
+	}
 }

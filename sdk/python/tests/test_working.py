@@ -41,6 +41,32 @@ class WorkingTest(FakeTest):
         self.worker.result(TIMEOUT)
         self.assertEqual(self.client.counters()[2:4], (3, 1))
 
+    def test_an_acknowledgement_brings_the_next_message_instead_of_a_credit(self):
+        def leased(body):
+            return {"messages": [{"receipt": body, "body": body.encode()}], "lease_ms": 60_000}
+
+        bodies = []
+        worker = self.threads.submit(self.client.work, "q", handler=lambda m: bodies.append(m.body), lease=60)
+        self.broker.next("DescribeQueue").reply()
+        stream = self.broker.next("ReceiveStream")
+        stream.send(**leased("a"))
+        first = self.broker.next("Acknowledge")
+        self.assertEqual(first.request.receive_next.lease_ms, 60_000)
+        first.reply(next=leased("b"))
+        self.broker.next("Acknowledge").reply()
+        self.assertEqual(stream.receive().credit, 1)
+        stream.send(**leased("c"))
+        last = self.broker.next("Acknowledge")
+        # An earlier credit would have left the stream waiting for a message.
+        self.assertTrue(last.request.HasField("receive_next"))
+        self.client.stop()
+        last.reply(next=leased("late"))
+        release = self.broker.next("Release")
+        self.assertEqual((release.request.receipts, release.request.not_started), (["late"], True))
+        release.reply()
+        worker.result(TIMEOUT)
+        self.assertEqual(bodies, [b"a", b"b", b"c"])
+
     def test_a_stop_returns_prefetched_messages_while_a_handler_runs(self):
         started, gate = queue.SimpleQueue(), threading.Event()
         self.addCleanup(gate.set)

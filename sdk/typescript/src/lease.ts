@@ -1,6 +1,7 @@
 import type { Connection, Limits } from "./connection.js";
 import { describe, integer, isInstance, TidemillError } from "./errors.js";
-import { QueuesService, ReleaseRequest, type SettleResponse } from "./gen/tidemill/v1/queues.js";
+import { QueuesService, ReleaseRequest } from "./gen/tidemill/v1/queues.js";
+import type { ReceiveNext, ReceiveResponse, SettleResponse } from "./gen/tidemill/v1/queues.js";
 import { Receipts } from "./receipts.js";
 import type { QueueMessage } from "./records.js";
 import { errorText } from "./text.js";
@@ -34,6 +35,14 @@ export class Reject extends Error {
   override readonly name = "Reject";
 }
 
+/** The worker, whose acknowledgements can lease its next messages. */
+export interface Receiver {
+  /** What an acknowledgement should ask for now. */
+  wantedNext(): ReceiveNext | undefined;
+  /** Takes leased messages. */
+  accept(response: ReceiveResponse): void;
+}
+
 /** What the leases of one worker share. */
 export class LeaseHolder {
   readonly acknowledgements: Receipts;
@@ -43,11 +52,15 @@ export class LeaseHolder {
     readonly connection: Connection,
     readonly queue: string,
     readonly workerName: string,
+    receiver: Receiver,
   ) {
     const limits = (): Limits => ({ deadline: performance.now() + SETTLE_MS });
-    this.acknowledgements = new Receipts((receipts) =>
-      connection.call(QueuesService.acknowledge, { queue, receipts }, limits()),
-    );
+    this.acknowledgements = new Receipts(async (receipts) => {
+      const request = { queue, receipts, receiveNext: receiver.wantedNext() };
+      const response = await connection.call(QueuesService.acknowledge, request, limits());
+      if (response.next) receiver.accept(response.next);
+      return response;
+    });
     this.unstarted = new Receipts((receipts) =>
       connection.call(
         QueuesService.release,

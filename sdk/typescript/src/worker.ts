@@ -1,7 +1,12 @@
 import { cancelled, type Connection } from "./connection.js";
 import { describe, integer, isAbortOf, isInstance, streamEnded, TidemillError } from "./errors.js";
-import { QueuesService, ReceiveStreamRequest, type ReceiveResponse } from "./gen/tidemill/v1/queues.js";
-import { Lease, LeaseHolder, Reject, RetryLater } from "./lease.js";
+import {
+  QueuesService,
+  ReceiveStreamRequest,
+  type ReceiveNext,
+  type ReceiveResponse,
+} from "./gen/tidemill/v1/queues.js";
+import { Lease, LeaseHolder, Reject, RetryLater, type Receiver } from "./lease.js";
 import type { OptionNames } from "./options.js";
 import { awaitWrites } from "./pending-write.js";
 import { traced, type QueueMessage } from "./records.js";
@@ -47,7 +52,7 @@ export const WORK_OPTIONS: OptionNames<WorkOptions> = {
 };
 
 /** Receives the messages of a queue and runs their handlers. */
-export class Worker {
+export class Worker implements Receiver {
   /** The most messages that the worker holds. */
   private readonly capacity: number;
   private readonly handlers: Scheduler;
@@ -59,7 +64,8 @@ export class Worker {
   private readonly streams: Reopener;
   private held = 0;
   private fifo = false;
-  private grantCredit: ((credit: number) => void) | undefined;
+  /** The open stream. `grant` gives it credit for the free capacity. */
+  private open: { unusedCredit: number; grant: () => void } | undefined;
 
   constructor(
     private readonly connection: Connection,
@@ -71,7 +77,7 @@ export class Worker {
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1, 10_000);
     this.capacity = concurrency + integer("prefetch", options.prefetch ?? 0, 0, 10_000);
     this.handlers = new Scheduler(concurrency);
-    this.holder = new LeaseHolder(connection, queue, memberName(options.name));
+    this.holder = new LeaseHolder(connection, queue, memberName(options.name), this);
     this.leaseMs = integer("leaseMs", options.leaseMs, 1, 12 * 3_600_000);
     this.streams = new Reopener(connection, options, stop);
   }
@@ -94,6 +100,12 @@ export class Worker {
     }
   }
 
+  /** Lets the next leases share an acknowledgement's write, unless the stream already waits for messages. */
+  wantedNext(): ReceiveNext | undefined {
+    const exhausted = this.open !== undefined && this.open.unusedCredit <= 0;
+    return exhausted && !this.stop.aborted ? { leaseMs: this.leaseMs, attemptId: "" } : undefined;
+  }
+
   /** Finds out whether the queue is FIFO, and returns the error if that fails. */
   private async describe(): Promise<TidemillError | undefined> {
     const { connection, stop: signal } = this;
@@ -113,28 +125,32 @@ export class Worker {
       stream.on("error", resolve);
       stream.on("end", () => resolve(streamEnded()));
     });
-    let unusedCredit = Math.max(this.capacity - this.held, 0);
+    let isGrantDue = false;
+    const open = {
+      unusedCredit: Math.max(this.capacity - this.held, 0),
+      // The messages that one response has settled share one grant.
+      grant: (): void => {
+        if (!isGrantDue) process.nextTick(grantNow);
+        isGrantDue = true;
+      },
+    };
+    const grantNow = (): void => {
+      isGrantDue = false;
+      const credit = this.capacity - this.held - open.unusedCredit;
+      if (this.open !== open || this.stop.aborted || credit <= 0) return;
+      open.unusedCredit += credit;
+      stream.write(ReceiveStreamRequest.create({ credit }));
+    };
     const cancelIfDrained = (): void => {
-      if (this.stop.aborted && unusedCredit <= 0) stream.cancel();
+      if (this.stop.aborted && open.unusedCredit <= 0) stream.cancel();
     };
     stream.on("data", (response: ReceiveResponse) => {
-      unusedCredit -= response.messages.length;
+      open.unusedCredit -= response.messages.length;
       this.accept(response);
       cancelIfDrained();
     });
-    stream.write({ queue, leaseMs, credit: unusedCredit, allowRenewal: true, workerName: this.holder.workerName });
-    let owedCredit = 0;
-    const grant = (): void => {
-      if (!this.grantCredit || this.stop.aborted) return;
-      unusedCredit += owedCredit;
-      stream.write(ReceiveStreamRequest.create({ credit: owedCredit }));
-      owedCredit = 0;
-    };
-    // The messages that one response has settled share one grant.
-    this.grantCredit = (credit) => {
-      if (owedCredit === 0) process.nextTick(grant);
-      owedCredit += credit;
-    };
+    stream.write({ queue, leaseMs, credit: open.unusedCredit, allowRenewal: true, workerName: this.holder.workerName });
+    this.open = open;
     let drainTimer: NodeJS.Timeout | undefined;
     const forget = onAbort(this.stop, () => {
       drainTimer = setTimeout(() => stream.cancel(), DRAIN_MS);
@@ -143,12 +159,13 @@ export class Worker {
     const error = await ended;
     clearTimeout(drainTimer);
     forget();
-    this.grantCredit = undefined;
+    this.open = undefined;
     stream.cancel();
     return this.connection.convert(error);
   }
 
-  private accept({ messages, leaseMs, readError }: ReceiveResponse): void {
+  /** Takes the messages from the stream or from an acknowledgement. */
+  accept({ messages, leaseMs, readError }: ReceiveResponse): void {
     this.streams.backoff.reset();
     if (readError) this.connection.warn(`queue ${this.queue} cannot read a partition: ${readError}`);
     const leases = messages.map((message) => new Lease(this.holder, traced(message), leaseMs));
@@ -213,7 +230,7 @@ export class Worker {
 
   private free(count: number): void {
     this.held -= count;
-    if (count > 0 && !this.stop.aborted) this.grantCredit?.(count);
+    if (count > 0) this.open?.grant();
     this.settled.notify();
   }
 }

@@ -45,6 +45,26 @@ test("a handler is free before its acknowledgement, and later ones share a reque
   assert.deepEqual([requests.items[0]?.credit, requests.items[0]?.workerName], [4, "w"]);
 });
 
+test("an acknowledgement brings the next message instead of a credit", LIMITED, async (t) => {
+  const leased = (receipt: string) => ReceiveResponse.create({ messages: [{ receipt }], leaseMs: 3_600_000 });
+  const stop = new AbortController();
+  const [calls, leases]: [string[], unknown[]] = [[], []];
+  const { client, releases } = await openQueue(t, [], {
+    receiveStream: (stream) => stream.on("data", () => stream.write(leased("stream"))),
+    acknowledge({ request }, respond) {
+      const count = leases.push(request.receiveNext?.leaseMs);
+      if (count === 3) stop.abort();
+      respond(null, { refused: [], next: count === 2 ? undefined : leased(`next${count}`) });
+    },
+  });
+  await client.work("q", { leaseMs: 60_000, signal: stop.signal }, ({ receipt }) => calls.push(receipt));
+  const { receipts, notStarted } = await releases.at(0);
+  assert.deepEqual(
+    [calls, leases, receipts, notStarted],
+    [["stream", "next1", "stream"], [60_000, 60_000, 60_000], ["next3"], true],
+  );
+});
+
 test("a stop returns the prefetched messages while a handler runs", LIMITED, async (t) => {
   const { client, releases } = await openQueue(t, ["a1", "b1", "c1"], {});
   const stop = new AbortController();

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
+from typing import Protocol
 
 from ._connection import REQUEST_TIMEOUT, Connection, Stubs
 from .v1 import queues_pb2 as pb
@@ -12,17 +13,31 @@ MAX_RECEIPTS = 10_000
 type Spawn = Callable[[Coroutine[None, None, None]], asyncio.Task[None]]
 
 
+class Receiver(Protocol):
+    """The worker, whose acknowledgements can lease its next messages."""
+
+    def wanted_next(self) -> pb.ReceiveNext | None:
+        """Return what an acknowledgement should ask for now."""
+
+    def accept(self, response: pb.ReceiveResponse) -> None:
+        """Take leased messages."""
+
+
 class Settler:
     """What the leases of one worker share."""
 
-    def __init__(self, connection: Connection, queue: str, worker_name: str, spawn: Spawn) -> None:
+    def __init__(self, connection: Connection, queue: str, worker_name: str, spawn: Spawn, receiver: Receiver) -> None:
         self.connection, self.queue, self.worker_name = connection, queue, worker_name
+        self._receiver = receiver
         self.acknowledgements = SharedRequests(connection, self._acknowledge, spawn)
         self.returns = SharedRequests(connection, self._give_back, spawn)
 
-    def _acknowledge(self, receipts: list[str], stubs: Stubs) -> Awaitable[pb.SettleResponse]:
-        request = pb.AcknowledgeRequest(queue=self.queue, receipts=receipts)
-        return stubs.queues.Acknowledge(request, timeout=REQUEST_TIMEOUT)
+    async def _acknowledge(self, receipts: list[str], stubs: Stubs) -> pb.SettleResponse:
+        request = pb.AcknowledgeRequest(queue=self.queue, receipts=receipts, receive_next=self._receiver.wanted_next())
+        response: pb.SettleResponse = await stubs.queues.Acknowledge(request, timeout=REQUEST_TIMEOUT)
+        if response.HasField("next"):
+            self._receiver.accept(response.next)
+        return response
 
     def _give_back(self, receipts: list[str], stubs: Stubs) -> Awaitable[pb.SettleResponse]:
         request = pb.ReleaseRequest(queue=self.queue, receipts=receipts, not_started=True, worker_name=self.worker_name)

@@ -13,7 +13,7 @@ from ._records import Message
 from ._retry import Reopening, log, stream_closed
 from ._settler import Settler
 from ._stop import Stop, cancel, wait_for_event
-from .v1.queues_pb2 import DescribeQueueRequest, ReceiveStreamRequest
+from .v1.queues_pb2 import DescribeQueueRequest, ReceiveNext, ReceiveResponse, ReceiveStreamRequest
 
 MAX_PREFETCH = 10_000
 # A stopping worker reads on for this long if it has credit left. Otherwise, a message that is already on its way would
@@ -43,7 +43,7 @@ class Worker:
             raise ValueError(f"invalid lease {lease}: it must be more than 0 seconds and at most 12 hours")
         self._connection, self._queue, self._handler = connection, queue, handler
         self._capacity, self._slots = concurrency + prefetch, asyncio.Semaphore(concurrency)
-        self._settler = Settler(connection, queue, member_name(name), self._spawn)
+        self._settler = Settler(connection, queue, member_name(name), self._spawn, self)
         self._lease_ms, self.stop = milliseconds("lease", lease), stop
         self._fifo: bool | None = None
         self._held: set[Lease] = set()
@@ -51,6 +51,8 @@ class Worker:
         self._tasks: set[asyncio.Task[None]] = set()
         self._freed = asyncio.Event()
         self._credit = 0
+        self._exhausted = False
+        """Whether a stream is open, and has used all its credit."""
         self._reopening = Reopening(wait_for_creation, connection.tally)
         self._failure: BaseException | None = None
         self._stopping = Stop()
@@ -77,6 +79,17 @@ class Worker:
                 lease.close()
         if self._failure:
             raise self._failure
+
+    def wanted_next(self) -> ReceiveNext | None:
+        """Let the next leases share an acknowledgement's write, unless the stream already waits for messages."""
+        return ReceiveNext(lease_ms=self._lease_ms) if self._exhausted and not self._stopping.is_set() else None
+
+    def accept(self, response: ReceiveResponse) -> None:
+        """Take the messages from the stream or from an acknowledgement."""
+        if response.read_error:
+            log.warning("queue %s cannot read a partition: %s", self._queue, response.read_error)
+        for raw in response.messages:
+            self._hold(Lease(self._settler, raw, response.lease_ms))
 
     def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
         def finished(task: asyncio.Task[None]) -> None:
@@ -125,16 +138,15 @@ class Worker:
         try:
             async for response in call:
                 self._reopening.reset()
-                if response.read_error:
-                    log.warning("queue %s cannot read a partition: %s", self._queue, response.read_error)
                 self._credit -= len(response.messages)
-                for raw in response.messages:
-                    self._accept(Lease(self._settler, raw, response.lease_ms))
+                self._exhausted = self._credit <= 0
+                self.accept(response)
                 if self._stopping.is_set() and self._credit <= 0:
                     return
         finally:
             call.cancel()
             self._credit = 0
+            self._exhausted = False
             freed, self._freed = self._freed, asyncio.Event()
             freed.set()
 
@@ -143,6 +155,7 @@ class Worker:
         while freed is self._freed and not self._stopping.is_set():
             if (free := self._capacity - len(self._held) - self._credit) > 0:
                 self._credit += free
+                self._exhausted = False
                 yield ReceiveStreamRequest(
                     queue=self._queue,
                     credit=free,
@@ -153,7 +166,7 @@ class Worker:
             else:
                 await wait_for_event(freed)
 
-    def _accept(self, lease: Lease) -> None:
+    def _hold(self, lease: Lease) -> None:
         self._held.add(lease)
         key = lease.message.key if self._fifo and lease.message.key is not None else lease
         if self._stopping.is_set():

@@ -7,20 +7,23 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
+import java.util.function.Function;
 
 /** Acknowledges a worker's messages. Those that become due during a request share the next one. */
 final class Acknowledger {
-  private final LeaseKeeper keeper;
+  private final Function<List<Lease>, Settlement> acknowledgement;
   private final BiConsumer<List<Lease>, Boolean> onSettled;
   private final Consumer<Throwable> onFatal;
   private final Queue<Lease> due = new ConcurrentLinkedQueue<>();
   // The leases that are due or in their first attempt. A thread sends them while there are any.
   private final AtomicInteger unfinished = new AtomicInteger();
 
-  /** The first callback gets each lease once, and whether it was acknowledged. */
+  /** `onSettled` gets each lease once, and whether it was acknowledged. */
   Acknowledger(
-      LeaseKeeper keeper, BiConsumer<List<Lease>, Boolean> onSettled, Consumer<Throwable> onFatal) {
-    this.keeper = keeper;
+      Function<List<Lease>, Settlement> acknowledgement,
+      BiConsumer<List<Lease>, Boolean> onSettled,
+      Consumer<Throwable> onFatal) {
+    this.acknowledgement = acknowledgement;
     this.onSettled = onSettled;
     this.onFatal = onFatal;
   }
@@ -41,7 +44,7 @@ final class Acknowledger {
       for (int i = 0; i < taken; i++) {
         leases.add(due.remove());
       }
-      Settlement settlement = keeper.acknowledgement(leases);
+      Settlement settlement = acknowledgement.apply(leases);
       if (!attempt(settlement)) {
         // A partition that is failing over must not hold up the other acknowledgements.
         Threads.run(() -> retry(settlement));

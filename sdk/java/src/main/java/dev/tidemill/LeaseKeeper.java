@@ -5,10 +5,13 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Optional;
 import java.util.function.Function;
 import tidemill.v1.AcknowledgeRequest;
 import tidemill.v1.ExtendRequest;
 import tidemill.v1.QueuesGrpc;
+import tidemill.v1.ReceiveNext;
+import tidemill.v1.ReceiveResponse;
 import tidemill.v1.RejectRequest;
 import tidemill.v1.ReleaseRequest;
 import tidemill.v1.SettleResponse;
@@ -27,6 +30,15 @@ final class LeaseKeeper {
   private final String queue;
   private final String name;
   private final Reopening reopening;
+
+  /** The worker, whose acknowledgements can lease its next messages. */
+  interface Receiver {
+    /** Returns what an acknowledgement should ask for now. */
+    Optional<ReceiveNext> wantedNext();
+
+    /** Takes the messages that an acknowledgement has leased. */
+    void acceptNext(ReceiveResponse response);
+  }
 
   LeaseKeeper(Stubs stubs, Signal signal, String queue, String name, Reopening reopening) {
     this.name = name;
@@ -57,10 +69,18 @@ final class LeaseKeeper {
   }
 
   /** Returns the acknowledgement of these leases, which is not sent yet. */
-  Settlement acknowledgement(List<Lease> leases) {
-    var request = AcknowledgeRequest.newBuilder().setQueue(queue);
-    return settlement(
-        leases, receipts -> queues().acknowledge(request.clone().addAllReceipts(receipts).build()));
+  Settlement acknowledgement(List<Lease> leases, Receiver receiver) {
+    return settlement(leases, receipts -> acknowledge(receipts, receiver));
+  }
+
+  private SettleResponse acknowledge(List<String> receipts, Receiver receiver) {
+    var request = AcknowledgeRequest.newBuilder().setQueue(queue).addAllReceipts(receipts);
+    receiver.wantedNext().ifPresent(request::setReceiveNext);
+    SettleResponse response = queues().acknowledge(request.build());
+    if (response.hasNext()) {
+      receiver.acceptNext(response.getNext());
+    }
+    return response;
   }
 
   /** Rejects or releases a message whose handler has failed. */

@@ -8,6 +8,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletionException;
@@ -17,6 +18,7 @@ import java.util.function.BiConsumer;
 import java.util.function.BooleanSupplier;
 import tidemill.v1.DescribeQueueRequest;
 import tidemill.v1.QueueMessage;
+import tidemill.v1.ReceiveNext;
 import tidemill.v1.ReceiveResponse;
 import tidemill.v1.ReceiveStreamRequest;
 
@@ -25,7 +27,7 @@ import tidemill.v1.ReceiveStreamRequest;
  * to at most its concurrency plus its prefetch. The signal's monitor guards its state, except that
  * the handlers' threads use `ready` and `freeHandlers` without it.
  */
-final class Worker implements Runnable {
+final class Worker implements Runnable, LeaseKeeper.Receiver {
   private static final long LEASE_CHECK_MS = 50;
   // Messages that are on their way when a stream is cancelled stay leased, so a stop waits for
   // them.
@@ -34,6 +36,7 @@ final class Worker implements Runnable {
   private final Stubs stubs;
   private final Signal signal;
   private final ReceiveStreamRequest.Builder first;
+  private final ReceiveNext receiveNext;
   private final Tally tally;
   private final Semaphore freeHandlers;
   private final int capacity;
@@ -64,12 +67,16 @@ final class Worker implements Runnable {
     reopening = new Reopening(options.waitForCreation, tally);
     String name = Texts.name(options.name);
     keeper = new LeaseKeeper(stubs, signal, options.queue, name, reopening);
-    acknowledger = new Acknowledger(keeper, this::settled, this::fail);
+    acknowledger =
+        new Acknowledger(leases -> keeper.acknowledgement(leases, this), this::settled, this::fail);
     first = ReceiveStreamRequest.newBuilder().setQueue(options.queue).setAllowRenewal(true);
     first.setWorkerName(name);
+    var next = ReceiveNext.newBuilder();
     if (options.leaseMs > 0) {
       first.setLeaseMs(options.leaseMs);
+      next.setLeaseMs(options.leaseMs);
     }
+    receiveNext = next.build();
   }
 
   @Override
@@ -86,20 +93,46 @@ final class Worker implements Runnable {
       }
     }
     synchronized (signal) {
-      var unstarted = new ArrayList<Lease>();
-      for (Lease lease = ready.poll(); lease != null; lease = ready.poll()) {
-        unstarted.add(lease);
-      }
-      for (var followers : waiting.values()) {
-        unstarted.addAll(followers);
-        followers.clear();
-      }
-      giveBack(unstarted);
+      giveBackUnstarted();
       keepLeases(Signal.FOREVER_MS, held::isEmpty);
       if (fatal != null) {
         throw fatal;
       }
     }
+  }
+
+  /** The next leases share an acknowledgement's write, unless the stream already waits for them. */
+  @Override
+  public Optional<ReceiveNext> wantedNext() {
+    synchronized (signal) {
+      return isStreaming() && stream.credit <= 0 ? Optional.of(receiveNext) : Optional.empty();
+    }
+  }
+
+  @Override
+  public void acceptNext(ReceiveResponse response) {
+    synchronized (signal) {
+      accept(response);
+      if (signal.stopped()) {
+        giveBackUnstarted();
+      }
+    }
+  }
+
+  private boolean isStreaming() {
+    return stream != null && stream.error == null && !signal.stopped();
+  }
+
+  private void giveBackUnstarted() {
+    var unstarted = new ArrayList<Lease>();
+    for (Lease lease = ready.poll(); lease != null; lease = ready.poll()) {
+      unstarted.add(lease);
+    }
+    for (var followers : waiting.values()) {
+      unstarted.addAll(followers);
+      followers.clear();
+    }
+    giveBack(unstarted);
   }
 
   /** Tries once to learn whether the queue is FIFO. The worker holds no message meanwhile. */
@@ -289,10 +322,10 @@ final class Worker implements Runnable {
   private void forget(List<Lease> leases) {
     synchronized (signal) {
       leases.forEach(held::remove);
-      if (stream == null || stream.error != null || signal.stopped()) {
+      if (!isStreaming()) {
         signal.wake();
-      } else if (!leases.isEmpty()) {
-        stream.grant(leases.size());
+      } else if (held.size() + stream.credit < capacity) {
+        stream.grant(capacity - held.size() - stream.credit);
       }
     }
   }

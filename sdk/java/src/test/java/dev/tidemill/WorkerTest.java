@@ -2,6 +2,7 @@ package dev.tidemill;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
 import java.io.IOException;
@@ -92,6 +93,30 @@ class WorkerTest {
       assertEquals(1, broker.credits.take().request().getCredit());
     }
     assertEquals(4, client.counters().handled());
+  }
+
+  private static ReceiveResponse leased(String id) {
+    var message = QueueMessage.newBuilder().setId(id).setReceipt(id);
+    return ReceiveResponse.newBuilder().setLeaseMs(3_600_000).addMessages(message).build();
+  }
+
+  @Test
+  void anAcknowledgementBringsTheNextMessageInsteadOfACredit() throws Exception {
+    Subscription worker = client.work(WorkOptions.queue("q").name("w"), this::handle);
+    var stream = broker.credits.take().responses();
+    stream.onNext(leased("a"));
+    broker.acknowledgements.take().reply(SettleResponse.newBuilder().setNext(leased("b")).build());
+    expectAcknowledgement("b");
+    assertEquals(1, broker.credits.take().request().getCredit());
+    stream.onNext(leased("c"));
+    var last = broker.acknowledgements.take();
+    // An earlier credit would have left the stream waiting for a message.
+    assertTrue(last.request().hasReceiveNext());
+    worker.stop();
+    last.reply(SettleResponse.newBuilder().setNext(leased("late")).build());
+    expectRelease(true, "late");
+    worker.await();
+    assertEquals(List.of("a", "b", "c"), List.copyOf(calls));
   }
 
   @Test
