@@ -5,12 +5,10 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{
-    edits::Edits,
     glob,
     tree::{Document, items, mentions_our_api},
     walk::File,
 };
-use crate::manifest::folders::KUSTOMIZATIONS;
 
 /// The name that `flux bootstrap` gives to the repository with Flux's own manifests, and to the Kustomization that applies them.
 pub(super) const OWN_REPOSITORY: &str = "flux-system";
@@ -58,8 +56,19 @@ const FOLLOWED: [&str; 11] = [
     "targetNamespace",
 ];
 /// The fields whose effect a build computes. Without a build, the whole spec is compared.
-const BUILT: [&str; 6] =
-    ["buildMetadata", "components", "helm", "ignoreMissingComponents", "values", "valuesFrom"];
+const BUILT: [&str; 11] = [
+    "buildMetadata",
+    "chart",
+    "chartRef",
+    "components",
+    "helm",
+    "ignoreMissingComponents",
+    "kustomize",
+    "releaseName",
+    "storageNamespace",
+    "values",
+    "valuesFrom",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tool {
@@ -82,9 +91,6 @@ pub(super) struct Source<'a> {
     pub(super) path: Option<&'a str>,
     /// Whether it may have Tidemill objects if it is not found. A published chart is taken to have none.
     pub(super) may_hold_objects: bool,
-    /// Whether it has options that only the tool can evaluate.
-    pub(super) needs_build: bool,
-    pub(super) edits: Edits,
     pub(super) tool: Tool,
     /// Its entry in an Application.
     pub(super) entry: &'a Value,
@@ -98,7 +104,7 @@ fn without(map: &Value, fields: &[&str]) -> Value {
 }
 
 fn unfollowed(map: &Value) -> Value {
-    without(&without(map, &ROUTINE), &FOLLOWED)
+    without(&without(&essence(map), &FOLLOWED), &BUILT)
 }
 
 /// The fields of a spec that decide what is applied.
@@ -134,7 +140,7 @@ impl<'a> Applier<'a> {
     /// The reference to the repository of a Flux object.
     pub(super) fn source_ref(self) -> &'a Value {
         let spec = self.spec();
-        spec.get("sourceRef").unwrap_or(&spec["chart"]["spec"]["sourceRef"])
+        spec.get("sourceRef").or_else(|| spec["chart"]["spec"].get("sourceRef")).unwrap_or(&spec["chartRef"])
     }
 
     fn argo_sources(self) -> Vec<&'a Value> {
@@ -145,38 +151,26 @@ impl<'a> Applier<'a> {
     pub(super) fn sources(self) -> Vec<Source<'a>> {
         let spec = self.spec();
         let has_inline_objects = mentions_our_api(&spec.to_string());
-        let source = |path, may_hold_objects: bool, needs_build, options: &Value, entry| Source {
+        let source = |path, may_hold_objects: bool, entry| Source {
             path,
             may_hold_objects: may_hold_objects || has_inline_objects,
-            needs_build,
-            edits: Edits::of(options),
             tool: self.tool,
             entry,
         };
         let none: &'a Value = &Value::Null;
         match self.tool {
-            Tool::Flux => {
-                let path = spec["path"].as_str().unwrap_or_default();
-                vec![source(Some(path), true, !items(&spec["components"]).is_empty(), spec, none)]
-            }
-            Tool::Helm => {
-                let is_folder =
-                    matches!(self.source_ref()["kind"].as_str(), Some("GitRepository" | "Bucket"));
-                vec![source(
-                    spec["chart"]["spec"]["chart"].as_str().filter(|_| is_folder),
-                    false,
-                    true,
-                    none,
-                    none,
-                )]
-            }
+            Tool::Flux => vec![source(Some(spec["path"].as_str().unwrap_or_default()), true, none)],
+            Tool::Helm => match self.source_ref()["kind"].as_str() {
+                Some("GitRepository" | "Bucket") => {
+                    vec![source(spec["chart"]["spec"]["chart"].as_str(), true, none)]
+                }
+                Some("HelmRepository" | "OCIRepository") => vec![source(None, false, none)],
+                _ => vec![source(None, true, none)],
+            },
             Tool::Argo => {
                 let of_argo = |entry: &'a Value| {
                     let path = entry["path"].as_str();
-                    let needs_build =
-                        entry.get("plugin").is_some() || unfollowed(&entry["kustomize"]) != json!({});
-                    let local = path.filter(|_| !self.is_set());
-                    source(local, path.is_some(), needs_build, &entry["kustomize"], entry)
+                    source(path.filter(|_| !self.is_set()), path.is_some(), entry)
                 };
                 self.argo_sources().into_iter().map(of_argo).collect()
             }
@@ -186,16 +180,10 @@ impl<'a> Applier<'a> {
     /// The fields whose effect on local manifests is unknown.
     pub(super) fn unfollowed_fields(self) -> Value {
         let spec = self.spec();
-        let sources = self
-            .argo_sources()
-            .into_iter()
-            .map(|source| without(&without(&unfollowed(source), &BUILT), &["kustomize"]));
+        let sources: Vec<Value> = self.argo_sources().into_iter().map(unfollowed).collect();
         // The repository of a chart is compared through its reference.
-        let own =
-            without(&without(&unfollowed(spec), &BUILT), &["source", "sources", "destination", "chart"]);
-        // Flux uninstalls a release that moves to another namespace.
-        let own = json!([own, self.release_namespace()]);
-        json!([own, unfollowed(&spec["destination"]), sources.collect::<Vec<_>>()])
+        let own = without(&unfollowed(spec), &["source", "sources", "destination"]);
+        json!([own, unfollowed(&spec["destination"]), sources])
     }
 
     /// The namespace of a HelmRelease's objects that name none.
@@ -256,16 +244,6 @@ impl<'a> Applier<'a> {
 impl Source<'_> {
     /// Whether the tool reads a file that was found in the source's folder.
     pub(super) fn selects(&self, file: &File, folder: &Path) -> bool {
-        let is_built = match self.tool {
-            // Argo CD chooses its tool by the top folder alone.
-            Tool::Argo => {
-                KUSTOMIZATIONS.iter().chain(&["Chart.yaml"]).any(|name| folder.join(name).is_file())
-            }
-            Tool::Flux | Tool::Helm => !file.scope.edits.is_empty() || file.scope.unbuilt.is_some(),
-        };
-        if is_built {
-            return true;
-        }
         let path = file.path.strip_prefix(folder).unwrap_or(&file.path).to_string_lossy();
         let is_yaml = path.ends_with(".yaml") || path.ends_with(".yml");
         if self.tool != Tool::Argo {

@@ -1,24 +1,30 @@
-//! Records the builds of one side, and decides from both sides what a failed build means.
+//! Records the builds of one side, and decides what a failed build means.
 //!
-//! | New side | Base | Result |
-//! | --- | --- | --- |
-//! | rejected | built, or needs no build | The plan ends with the program's message. |
-//! | built, or needs no build | rejected | The base is unreadable there. |
-//! | rejected | rejected | The fallback reader decides on both sides. |
-//! | impossible on either | | The fallback reader decides on both sides. |
+//! | The build | Result |
+//! | --- | --- |
+//! | is rejected only on the new side, and has Tidemill objects | The plan ends with the program's message. |
+//! | fails, and the base's list excludes it | It is taken to have no Tidemill objects, unless the base's build shows some. |
+//! | fails otherwise | It passes only while its inputs stay the same. |
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
+    rc::Rc,
 };
 
 use tidemill_cli_common::error::CliError;
 
 use super::{
-    build::{Builder, Built, Failure, Job},
+    blame,
+    build::{Builder, Built, Failure, Fingerprint, Job, helm::Chart},
+    exclusions::Exclusions,
     finding::{MAX_CHARS, ObjectId, shorten},
+    releases::Package,
     tree::{Document, Tree},
 };
+
+/// Characters of a cause, which leaves room for the rest of its finding.
+const MAX_CAUSE_CHARS: usize = MAX_CHARS / 2;
 
 /// What is built. It is the same on both sides.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,157 +35,124 @@ pub(super) enum Target {
     Folder(PathBuf),
 }
 
-/// The targets that neither side builds, each with the cause.
-pub(super) type Fallbacks = BTreeMap<Target, String>;
-
-pub(super) enum Outcome {
-    Built(Built),
-    Rejected,
-    Fallback,
+/// A build without a result, which the list does not exclude.
+#[derive(Clone, Debug)]
+pub(super) struct Unbuilt {
+    pub(super) cause: String,
+    /// `None` if some of the inputs cannot be read.
+    pub(super) inputs: Option<Fingerprint>,
+    /// The line that would exclude it.
+    pub(super) line: Option<String>,
 }
 
-struct Attempt {
-    at: String,
-    job: Job,
-    failure: Option<Failure>,
-    is_skipped: bool,
+pub(super) struct Outcome {
+    /// After a failure, the base's objects stand in, so that they do not seem to be deleted.
+    pub(super) built: Option<Rc<Built>>,
+    pub(super) failure: Option<Failure>,
+    pub(super) unbuilt: Option<Unbuilt>,
+}
+
+pub(super) struct Attempt {
+    /// The applier or the folder.
+    pub(super) at: String,
+    pub(super) job: Job,
+    result: Result<Rc<Built>, Failure>,
+    is_excluded: bool,
 }
 
 /// The builds of one side.
 #[derive(Default)]
-pub(super) struct Attempts(BTreeMap<Target, Attempt>);
+pub(super) struct Attempts {
+    pub(super) all: BTreeMap<Target, Attempt>,
+    /// The targets whose output has Tidemill objects, or applies some.
+    with_objects: BTreeSet<Target>,
+    packages: BTreeMap<ObjectId, Package>,
+    /// The HelmReleases whose changed chart Flux does not package again, each with its place.
+    pub(super) held_back: BTreeMap<ObjectId, String>,
+}
 
 /// Builds for one side.
 pub(super) struct Builds<'a> {
     pub(super) builder: &'a mut Builder,
-    pub(super) fallbacks: &'a Fallbacks,
+    pub(super) exclusions: &'a Exclusions,
+    /// Empty while the base itself is read.
+    pub(super) base: &'a Attempts,
+    /// Whether a HelmRelease gets the base's chart if Flux would keep that.
+    pub(super) keeps_packages: bool,
     pub(super) attempts: Attempts,
 }
 
 impl Builds<'_> {
-    /// Without `is_needed`, a rejection is no mistake, because the folder may not be meant to be built by itself.
-    pub(super) fn run(&mut self, target: &Target, at: &str, job: Job, is_needed: bool) -> Outcome {
-        let is_skipped = self.fallbacks.contains_key(target);
-        let (outcome, failure) = match (!is_skipped).then(|| self.builder.build(&job)) {
-            None => (Outcome::Fallback, None),
-            Some(Ok(built)) => (Outcome::Built(built), None),
-            Some(Err(Failure::Rejected(why))) if is_needed => {
-                (Outcome::Rejected, Some(Failure::Rejected(why)))
-            }
-            Some(Err(Failure::Rejected(why) | Failure::Impossible(why))) => {
-                (Outcome::Fallback, Some(Failure::Impossible(why)))
+    pub(super) fn run(&mut self, target: &Target, at: &str, job: Job, line: String) -> Outcome {
+        let result = self.builder.build(&job);
+        let line = (!self.base.has_objects(target)).then_some(line);
+        let is_excluded = line.as_ref().is_some_and(|line| self.exclusions.cover(line));
+        let outcome = match &result {
+            Ok(built) => Outcome { built: Some(Rc::clone(built)), failure: None, unbuilt: None },
+            Err(failure) => {
+                let (Failure::Rejected(mut cause) | Failure::Impossible(mut cause)) = failure.clone();
+                shorten(&mut cause, MAX_CAUSE_CHARS);
+                Outcome {
+                    built: self.base.all.get(target).and_then(|before| before.result.clone().ok()),
+                    failure: Some(failure.clone()),
+                    unbuilt: (!is_excluded).then(|| Unbuilt { cause, inputs: job.fingerprint(), line }),
+                }
             }
         };
-        self.attempts.0.insert(target.clone(), Attempt { at: at.to_owned(), job, failure, is_skipped });
+        self.attempts.all.insert(target.clone(), Attempt { at: at.to_owned(), job, result, is_excluded });
         outcome
     }
-}
 
-impl Target {
-    fn subject(&self) -> String {
-        match self {
-            Self::Source(id, _) => format!("the manifests of {id}"),
-            Self::Folder(_) => "its manifests".to_owned(),
+    /// The chart that a HelmRelease renders, if its files give `package`.
+    pub(super) fn chart(&mut self, release: &Document, package: Package) -> Chart {
+        let owner = Package::owner(release);
+        let kept = self.base.packages.get(&owner).filter(|earlier| package.is_held_back_by(earlier));
+        if kept.is_some() {
+            self.attempts.held_back.insert(release.id(), release.at.clone());
         }
+        let chart = match kept {
+            Some(earlier) if self.keeps_packages => earlier.chart.clone(),
+            _ => package.chart.clone(),
+        };
+        self.attempts.packages.insert(owner, package);
+        chart
     }
 }
 
 impl Attempts {
-    fn rejection(&self, target: &Target) -> Option<&str> {
-        match &self.0.get(target)?.failure {
-            Some(Failure::Rejected(why)) => Some(why),
-            Some(Failure::Impossible(_)) | None => None,
+    pub(super) fn has_objects(&self, target: &Target) -> bool {
+        self.with_objects.contains(target)
+    }
+
+    /// Notes which builds have led to the Tidemill objects of their side.
+    pub(super) fn note_objects(&mut self, tree: &Tree) {
+        let mut appliers: BTreeMap<ObjectId, &Document> =
+            tree.related.iter().map(|object| (object.id(), object)).collect();
+        let mut pending: Vec<&Document> = tree.documents.iter().filter(|object| !object.is_stray).collect();
+        while let Some(object) = pending.pop() {
+            self.with_objects.extend(object.build.iter().map(|(target, _)| target.clone()));
+            pending.extend(object.applier.as_ref().and_then(|id| appliers.remove(id)));
         }
     }
 
-    /// Why a target is not built, if that is certain from this side alone.
-    pub(super) fn obstacle(&self, target: &Target) -> Option<&str> {
-        match &self.0.get(target)?.failure {
-            Some(Failure::Impossible(why)) => Some(why),
-            Some(Failure::Rejected(_)) | None => None,
+    /// Ends the plan if the change breaks a build with Tidemill objects.
+    pub(super) fn check(&self, base: &Self) -> Result<(), CliError> {
+        for (target, attempt) in &self.all {
+            let Err(Failure::Rejected(why)) = &attempt.result else { continue };
+            let before = base.all.get(target);
+            let was_rejected =
+                before.is_some_and(|before| matches!(before.result, Err(Failure::Rejected(_))));
+            // New objects are in no output yet. Their text can only turn exit code 1 into 2.
+            let has_objects = base.has_objects(target) || attempt.job.inputs.mention_our_api();
+            if has_objects && !was_rejected && !attempt.is_excluded {
+                let mut message = match target {
+                    Target::Source(id, _) => format!("the manifests of {id} do not build: {why}"),
+                    Target::Folder(_) => format!("the manifests in {} do not build: {why}", attempt.at),
+                };
+                shorten(&mut message, MAX_CHARS);
+                return Err(CliError::usage(blame::rejected_file(before, attempt, why), message));
+            }
         }
-    }
-
-    /// Each rejected build with its place and the message.
-    pub(super) fn rejections(&self) -> impl Iterator<Item = (String, String)> {
-        self.0.iter().filter_map(|(target, attempt)| {
-            let why = self.rejection(target)?;
-            let mut message = format!("{} do not build: {why}", target.subject());
-            shorten(&mut message, MAX_CHARS);
-            Some((attempt.at.clone(), message))
-        })
-    }
-
-    /// Ends the plan at a rejected build of the new side.
-    pub(super) fn check(&self) -> Result<(), CliError> {
-        self.rejections().next().map_or(Ok(()), |(at, why)| Err(CliError::usage(at, why)))
-    }
-}
-
-/// Adds the targets that need the fallback reader, and returns whether a side has to be read again for that.
-pub(super) fn fall_back(base: &Attempts, new: &Attempts, fallbacks: &mut Fallbacks) -> bool {
-    let mut is_outdated = false;
-    for target in base.0.keys().chain(new.0.keys()) {
-        let both_fail = base.rejection(target).and(new.rejection(target));
-        let Some(cause) = new.obstacle(target).or(base.obstacle(target)).or(both_fail) else { continue };
-        fallbacks.insert(target.clone(), cause.to_owned());
-        is_outdated |= [base, new].iter().any(|side| {
-            side.0.get(target).is_some_and(|attempt| !attempt.is_skipped) && side.obstacle(target).is_none()
-        });
-    }
-    is_outdated
-}
-
-/// The place and the warning for each target that is not built, although the change touches it.
-pub(super) fn warnings(base: &Attempts, new: &Attempts, fallbacks: &Fallbacks) -> Vec<(String, String)> {
-    let warning = |(target, cause): (&Target, &String)| {
-        let (before, after) = (base.0.get(target), new.0.get(target));
-        if before.zip(after).is_some_and(|(before, after)| before.job.is_same(&after.job)) {
-            return None;
-        }
-        let mut message = format!("{} are read without a build: {cause}", target.subject());
-        shorten(&mut message, MAX_CHARS);
-        Some((after.or(before)?.at.clone(), message))
-    };
-    fallbacks.iter().filter_map(warning).collect()
-}
-
-/// A built object is reported with the file that declares it. If it changes although that file does not, this looks for the
-/// patch or the values that change it.
-pub(super) fn name_changed_files(base: (&Tree, &Attempts), new: (&mut Tree, &Attempts)) {
-    let ((base, before), (new, after)) = (base, new);
-    let old: BTreeMap<ObjectId, &Document> = base
-        .documents
-        .iter()
-        .filter(|object| object.build.is_some())
-        .map(|object| (object.id(), object))
-        .collect();
-    let declaring: BTreeSet<_> = new.documents.iter().filter_map(|object| object.build.clone()).collect();
-    let mut changes = BTreeMap::new();
-    for object in &mut new.documents {
-        let Some((target, file)) = &object.build else { continue };
-        let id = object.id();
-        let Some((before, after)) = before.0.get(target).zip(after.0.get(target)) else { continue };
-        if old.get(&id).is_none_or(|old| old.value == object.value) {
-            continue;
-        }
-        let inputs = &after.job.inputs;
-        let changed =
-            changes.entry(target.clone()).or_insert_with(|| inputs.changed_since(&before.job.inputs));
-        if changed.contains_key(file) {
-            continue;
-        }
-        let mut candidates: Vec<_> = changed
-            .iter()
-            .filter(|(path, _)| !declaring.contains(&(target.clone(), (*path).clone())))
-            .collect();
-        if candidates.len() > 1 {
-            candidates.retain(|(_, text)| text.contains(&id.name));
-        }
-        if let [(path, _)] = candidates[..] {
-            object.at = super::paths::normalise(&inputs.folder.join(path)).display().to_string();
-        } else if changed.is_empty() && !after.job.is_same(&before.job) {
-            object.at.clone_from(&after.at);
-        }
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::{
     appliers::{Applier, OWN_REPOSITORY, Tool},
     finding::{Findings, Level, ObjectId},
+    states::Explanation,
     tree::{Document, Tree, items},
     variables::Variables,
 };
@@ -100,8 +101,6 @@ impl<'a> Earlier<'a> {
         let applied: BTreeSet<ObjectId> = applied.map(Document::id).collect();
         third.documents.retain(|object| object.applier.is_some() || !applied.contains(&object.id()));
         third.unreadable.clear();
-        // What cannot be evaluated has its finding from the new manifests.
-        third.opaque.clone_from(&self.base.opaque);
     }
 
     /// Adds the objects that an applier has now, unless `tree` has them.
@@ -114,8 +113,13 @@ impl<'a> Earlier<'a> {
     }
 }
 
-/// The losses of the third state that `known` does not have. An object that the base lacks has nothing to lose.
-pub(super) fn losses(third: Findings, known: &Findings, existing: &BTreeSet<ObjectId>) -> Findings {
+/// The losses of another state that `known` does not have. An object that the base lacks has nothing to lose.
+pub(super) fn losses(
+    third: Findings,
+    known: &Findings,
+    existing: &BTreeSet<ObjectId>,
+    why: Explanation,
+) -> Findings {
     let mut losses = third;
     losses.all.retain(|finding| {
         finding.level == Level::Destructive
@@ -126,11 +130,7 @@ pub(super) fn losses(third: Findings, known: &Findings, existing: &BTreeSet<Obje
                 .any(|other| other.object == finding.object && other.message == finding.message)
     });
     for finding in &mut losses.all {
-        finding.detail([
-            "This happens if Flux or Argo CD applies the new files before its own object or its variables are updated."
-                .to_owned(),
-            "Split the commit: change those first, and the files after that has been applied.".to_owned(),
-        ]);
+        finding.detail(why.map(str::to_owned));
     }
     losses
 }

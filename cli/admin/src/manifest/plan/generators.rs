@@ -1,9 +1,6 @@
 //! The Applications that an ApplicationSet of Argo CD generates for the folders of its repository.
 
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, path::PathBuf};
 
 use serde_json::{Value, json};
 
@@ -13,12 +10,15 @@ use super::{
 };
 
 /// `files` are the manifests, whose folders are the candidates. A template with other parameters than the path generates nothing.
-pub(super) fn applications(set: &Document, roots: &[PathBuf], files: &[&Path]) -> Vec<Document> {
+pub(super) fn applications<'a>(
+    set: &Document,
+    roots: &[PathBuf],
+    files: impl Iterator<Item = &'a PathBuf>,
+) -> Vec<Document> {
     if set.value["kind"] != "ApplicationSet" {
         return Vec::new();
     }
     let folders: BTreeSet<&str> = files
-        .iter()
         .filter_map(|file| roots.iter().find_map(|root| file.strip_prefix(root).ok()))
         .flat_map(|file| file.ancestors().skip(1))
         .filter_map(|folder| folder.to_str().filter(|folder| !folder.is_empty()))

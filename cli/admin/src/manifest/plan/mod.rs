@@ -3,8 +3,8 @@
 //! ```text
 //! tree       reads the Tidemill objects of files, folders and streams
 //! follow     reads them as Flux and Argo CD would, with their edits and variables
-//! build      runs kustomize and Helm on a copy, for the folders that need them
-//! states     reads both sides, and the state that Flux can apply between them (`earlier`)
+//! build      runs kustomize and Helm on a copy, for every kustomization and chart
+//! states     reads both sides, and the states that Flux can apply instead (`earlier`, `releases`)
 //! prune      decides which objects those tools and Kubernetes delete
 //! objects    validates them as the API server does, and gives them their types
 //! steps      pairs the old and new objects that declare the same thing
@@ -21,14 +21,15 @@
 mod access;
 mod adoption;
 mod appliers;
+mod blame;
 mod build;
 mod builds;
 mod clusters;
 mod dead_letters;
 mod declared;
 mod earlier;
-mod edits;
 mod exchanges;
+mod exclusions;
 mod exposure;
 mod fields;
 mod finding;
@@ -39,7 +40,6 @@ mod generators;
 mod glob;
 mod groups;
 mod key_patterns;
-mod kustomize;
 mod live;
 mod markdown;
 mod mirrors;
@@ -47,7 +47,6 @@ mod network;
 mod objects;
 mod openness;
 mod outages;
-mod patch;
 mod paths;
 mod pods;
 mod policies;
@@ -58,6 +57,7 @@ mod queues;
 mod ranges;
 mod readers;
 mod references;
+mod releases;
 mod repeats;
 mod report;
 mod schemas;
@@ -155,26 +155,39 @@ fn read_and_compare(args: &PlanArgs, connection: Option<&Connection>) -> Result<
     let new = Side { paths: &args.files, other: &args.base, is_base: false, variables: &of_new, namespace };
     let base = Side { paths: &args.base, other: &args.files, is_base: true, variables: &of_base, namespace };
     let states = States::read(base, new, Programs::on_path())?;
-    if states.new.is_empty() {
+    let unbuilt = states.new.unbuilt();
+    if unbuilt > 0 {
+        output::note(&format!(
+            "note: kustomizations and charts that cannot be built, and are not validated: {unbuilt}"
+        ));
+    } else if states.new.is_empty() {
         output::note("note: the new manifests contain no Tidemill objects");
     }
     Ok(compare_states(states, namespace, connection))
 }
 
 fn compare_states(states: States, namespace: &str, connection: Option<&Connection>) -> Findings {
-    let States { base, new, third, unbuilt, roots } = states;
-    let losses = third.map(|third| {
+    let States { base, new, others, warnings, roots } = states;
+    let mut losses = Vec::new();
+    if !others.is_empty() {
+        // A cluster can refute a finding, which another state must not bring back.
+        let mut known = compare(base.clone(), new.clone(), namespace, None);
         let mut before = base.clone();
         before.documents.iter_mut().for_each(|document| document.set_default_namespace(namespace));
         let existing: BTreeSet<ObjectId> = before.documents.iter().map(tree::Document::id).collect();
-        // A cluster can refute a finding, which the third state must not bring back.
-        let known = compare(base.clone(), new.clone(), namespace, None);
-        earlier::losses(compare(before, third, namespace, None), &known, &existing)
-    });
+        for (mut other, why) in others {
+            // What cannot be evaluated has its finding from the new manifests.
+            other.opaque.clone_from(&before.opaque);
+            let found =
+                earlier::losses(compare(before.clone(), other, namespace, None), &known, &existing, why);
+            known.all.extend_from_slice(&found.all);
+            losses.extend(found.all);
+        }
+    }
     let mut findings = compare(base, new, namespace, connection);
-    findings.all.extend(losses.into_iter().flat_map(|losses| losses.all));
-    for (at, warning) in unbuilt {
-        findings.add_for_file(&at, Effect::NotChecked, warning);
+    findings.all.extend(losses);
+    for (at, warning) in warnings {
+        findings.add_for_file(&at, Effect::Advice, warning);
     }
     findings.roots = roots;
     findings.sort();

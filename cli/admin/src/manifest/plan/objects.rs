@@ -47,7 +47,8 @@ impl Objects {
         }
         strays::leave_out_mistakes(&mut base, &mut tree, findings);
         // A change of other kinds alone needs no warning.
-        if base.is_given && base.is_empty() && (base.skipped == 0 || !tree.is_empty()) {
+        if base.is_given && base.is_empty() && base.unbuilt() == 0 && (base.skipped == 0 || !tree.is_empty())
+        {
             let message =
                 "it has no Tidemill objects, so every object counts as new; check its path and its build";
             findings.add_for_file("--base", Effect::EmptyBase, message.to_owned());

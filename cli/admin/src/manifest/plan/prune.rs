@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use super::{
     appliers::{Applier, Tool, has_sync_option},
+    exclusions,
     finding::{Effect, Findings, Level, ObjectId, Origin},
-    tree::{Document, Tree, items},
+    tree::{Document, Opaque, Tree, items},
 };
 
 /// The fields that name what an object declares, if that is not the object's own name.
@@ -48,10 +49,25 @@ struct Sides<'a> {
     new: ById<'a>,
     /// The objects of other kinds that are deleted.
     gone: BTreeSet<ObjectId>,
+    /// The HelmReleases that Flux installs anew, each with the reason.
+    reinstalled: BTreeMap<ObjectId, String>,
 }
 
 fn by_id(tree: &Tree) -> ById<'_> {
     tree.documents.iter().chain(&tree.related).map(|document| (document.id(), document)).collect()
+}
+
+fn reinstalled(base: &Tree, tree: &Tree) -> BTreeMap<ObjectId, String> {
+    let changed = tree.releases.iter().filter_map(|(id, release)| {
+        let what = release.replaces(base.releases.get(id)?)?;
+        Some((
+            id.clone(),
+            format!(
+                "The {what} of {id} changes, so Flux uninstalls the release before it installs it again."
+            ),
+        ))
+    });
+    changed.collect()
 }
 
 fn cluster_scoped(kind: &str, name: String) -> ObjectId {
@@ -147,6 +163,9 @@ impl Sides<'_> {
                 || Fate::Deleted(Some(format!("{owner} is deleted, and deletes what it has applied.")));
             return protection(old, Some(before.tool), true).or_else(orphaned).map_or_else(reason, kept);
         }
+        if let Some(reason) = self.reinstalled.get(owner) {
+            return protection(old, Some(Tool::Helm), true).map_or(Fate::Deleted(Some(reason.clone())), kept);
+        }
         let after = self.new.get(owner).and_then(|document| Applier::of(document));
         if new.is_some_and(|new| new.applier == old.applier || after.is_none()) {
             return Fate::Stays;
@@ -179,7 +198,12 @@ impl Sides<'_> {
 impl Pruning {
     /// The Tidemill objects of both sides must have their namespaces.
     pub(super) fn new(base: &Tree, tree: &Tree, findings: &mut Findings) -> Self {
-        let mut sides = Sides { old: by_id(base), new: by_id(tree), gone: BTreeSet::new() };
+        let mut sides = Sides {
+            old: by_id(base),
+            new: by_id(tree),
+            gone: BTreeSet::new(),
+            reinstalled: reinstalled(base, tree),
+        };
         sides.find_gone(&base.related);
         let mut pruning = Self::default();
         // What the objects declare that an applier has lost.
@@ -191,7 +215,9 @@ impl Pruning {
                 lost.extend(names(old));
             }
             let is_out_of_sight = old.applier.as_ref().is_some_and(|owner| {
-                tree.opaque.get(&owner.to_string()).is_some_and(|opaque| opaque.hides_objects)
+                let hides =
+                    |side: &Tree| side.opaque.get(&owner.to_string()).is_some_and(|it| it.hides_objects);
+                hides(tree) && !hides(base)
             });
             let origin = || Origin { id: id.clone(), at: old.at.clone() };
             match fate {
@@ -212,10 +238,12 @@ impl Pruning {
         for (id, new) in
             tree.documents.iter().map(|new| (new.id(), new)).filter(|(id, _)| !sides.old.contains_key(id))
         {
-            let is_stranded = new.applier.is_none() && names(new).any(|name| lost.contains(&name));
-            let reason = why_short_lived(new).or_else(|| why_left_out(new));
-            let reason = reason
-                .or(is_stranded.then_some("No object of Flux or Argo CD among the manifests applies it."));
+            let too_late = match &new.applier {
+                _ if !names(new).any(|name| lost.contains(&name)) => None,
+                None => Some("No object of Flux or Argo CD among the manifests applies it."),
+                Some(owner) => sides.reinstalled.get(owner).map(String::as_str),
+            };
+            let reason = why_short_lived(new).or_else(|| why_left_out(new)).or(too_late);
             if let Some(reason) = sides.why_collected(&id).or_else(|| reason.map(str::to_owned)) {
                 pruning.deleted.insert(id.clone(), (Origin { id, at: new.at.clone() }, reason));
             }
@@ -235,7 +263,9 @@ impl Pruning {
             "Secret" | "ServiceAccount" => self.credentials.push(id.clone()),
             "Namespace" => {
                 self.storage.push(Storage::Namespace(name.clone()));
-                if base.documents.iter().any(|document| points_to_unseen(document, name, base)) {
+                if base.unbuilt() > 0
+                    || base.documents.iter().any(|document| points_to_unseen(document, name, base))
+                {
                     let message = format!(
                         "the Namespace {name} is deleted with its objects, which may include Tidemill objects that the plan cannot see"
                     );
@@ -296,12 +326,34 @@ fn report_opaque(base: &Tree, tree: &Tree, sides: &Sides<'_>, findings: &mut Fin
         let new = tree.opaque.get(key);
         let happens = match (new, &old.applier) {
             (_, Some(id)) if is_deleted(id) => "is removed",
-            (Some(new), _) if new.content != old.content => "changes",
+            (Some(new), _) if !new.is_same(old) => "changes",
             (None, None) => "changes or is removed",
             _ => continue,
         };
-        let what = &new.filter(|new| new.hides_objects).unwrap_or(old).what;
-        let message = format!("{what} {happens}, and the plan cannot tell what that deletes");
-        findings.add_for_file(&old.at, Effect::UnknownDeletion, message);
+        findings.add_for_file(
+            &old.at,
+            Effect::UnknownDeletion,
+            unknown(new.filter(|new| new.hides_objects).unwrap_or(old), happens),
+        );
     }
+    for (key, new) in tree.opaque.iter().filter(|(_, new)| !new.unbuilt.is_empty()) {
+        if base.opaque.get(key).is_none_or(|old| !old.matters) {
+            findings.add_for_file(&new.at, Effect::UnknownDeletion, unknown(new, "is new or changes"));
+        }
+    }
+}
+
+/// The message about something opaque, with its causes and the lines that would exclude it.
+fn unknown(opaque: &Opaque, happens: &str) -> String {
+    let mut message = format!("{} {happens}, and the plan cannot tell what that deletes", opaque.what);
+    let causes: Vec<&str> = opaque.unbuilt.iter().map(|unbuilt| unbuilt.cause.as_str()).collect();
+    if !causes.is_empty() {
+        message += &format!(": {}", causes.join("; "));
+    }
+    for line in opaque.unbuilt.iter().filter_map(|unbuilt| unbuilt.line.as_ref()).chain(&opaque.line) {
+        let file = exclusions::FILE;
+        message +=
+            &format!("; if it has no Tidemill objects, add the line `{line}` to {file} in an earlier commit");
+    }
+    message
 }

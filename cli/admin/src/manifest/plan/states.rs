@@ -1,71 +1,107 @@
-//! Reads the states that a plan compares: the base, the new manifests, and the one that Flux can apply between them.
+//! Reads the states that a plan compares: the base, the new manifests, and those that Flux can apply instead.
 
 use std::path::PathBuf;
 
 use tidemill_cli_common::error::CliError;
 
 use super::{
+    blame,
     build::{Builder, Programs},
-    builds::{self, Attempts, Builds, Fallbacks},
+    builds::{Attempts, Builds, Target},
     earlier::Earlier,
+    exclusions::Exclusions,
     follow,
     tree::{Side, Tree},
     walk::Walk,
 };
 
+/// When a state arises, and how to avoid it.
+pub(super) type Explanation = [&'static str; 2];
+
+const TOO_EARLY: Explanation = [
+    "This happens if Flux or Argo CD applies the new files before its own object or its variables are updated.",
+    "Split the commit: change those first, and the files after that has been applied.",
+];
+const OLD_CHART: Explanation = [
+    "This happens because the chart keeps its version, so Flux renders the old chart with the new values.",
+    "Raise the version in Chart.yaml.",
+];
+
 pub(super) struct States {
     pub(super) base: Tree,
     pub(super) new: Tree,
-    /// The new files under the base's objects of Flux and Argo CD, if that can differ from `new`.
-    pub(super) third: Option<Tree>,
-    /// The places that are not built, each with a warning.
-    pub(super) unbuilt: Vec<(String, String)>,
+    /// The new values with the base's charts, and the new files under the base's objects of Flux and Argo CD.
+    pub(super) others: Vec<(Tree, Explanation)>,
+    /// Places, each with a warning.
+    pub(super) warnings: Vec<(String, String)>,
     /// The repositories of both sides.
     pub(super) roots: Vec<PathBuf>,
 }
 
 struct Reader {
     builder: Builder,
-    fallbacks: Fallbacks,
+    exclusions: Exclusions,
+    base: Attempts,
+    keeps_packages: bool,
 }
 
 impl Reader {
+    fn new(programs: Programs, exclusions: Exclusions) -> Self {
+        Self { builder: Builder::new(programs), exclusions, base: Attempts::default(), keeps_packages: false }
+    }
+
     fn read(
         &mut self,
         side: Side<'_>,
         walk: &mut Walk,
         earlier: Option<&Earlier<'_>>,
     ) -> Result<(Tree, Attempts), CliError> {
-        let mut builds =
-            Builds { builder: &mut self.builder, fallbacks: &self.fallbacks, attempts: Attempts::default() };
+        let mut builds = Builds {
+            builder: &mut self.builder,
+            exclusions: &self.exclusions,
+            base: &self.base,
+            keeps_packages: self.keeps_packages,
+            attempts: Attempts::default(),
+        };
         let tree = follow::read(side, walk, &mut builds, earlier)?;
+        builds.attempts.note_objects(&tree);
         Ok((Tree { is_given: !side.paths.is_empty(), ..tree }, builds.attempts))
     }
 }
 
 impl States {
     pub(super) fn read(base: Side<'_>, new: Side<'_>, programs: Programs) -> Result<Self, CliError> {
-        let mut reader = Reader { builder: Builder::new(programs), fallbacks: Fallbacks::new() };
-        let (mut base_walk, mut new_walk) = (Walk::new(base), Walk::new(new));
-        // Built objects are compared only with built ones. Each round adds a fallback, and repeats no build.
-        let ((mut base_tree, before), (mut new_tree, after)) = loop {
-            let of_new = reader.read(new, &mut new_walk, None)?;
-            let of_base = reader.read(base, &mut base_walk, None)?;
-            if !builds::fall_back(&of_base.1, &of_new.1, &mut reader.fallbacks) {
-                break (of_base, of_new);
+        let base_roots = follow::repositories(base);
+        let mut reader = Reader::new(programs, Exclusions::read(&base_roots)?);
+        let (base_tree, before) = reader.read(base, &mut Walk::new(base), None)?;
+        reader.base = before;
+        // A changed chart counts even if Flux holds it back, because the commit that raises its version shows no change.
+        let mut walk = Walk::new(new);
+        let (mut new_tree, after) = reader.read(new, &mut walk, None)?;
+        after.check(&reader.base)?;
+        blame::name_files((&base_tree, &reader.base), (&mut new_tree, &after));
+        walk.is_tolerant = true;
+        reader.keeps_packages = true;
+        let mut others = Vec::new();
+        if !after.held_back.is_empty() {
+            others.push((reader.read(new, &mut walk, None)?.0, OLD_CHART));
+        }
+        if let Some(earlier) = Earlier::of(&base_tree, &new_tree, [base.variables, new.variables]) {
+            others.push((reader.read(new, &mut walk, Some(&earlier))?.0, TOO_EARLY));
+        }
+        let mut warnings = Vec::new();
+        for (id, at) in &after.held_back {
+            let target = Target::Source(id.clone(), 0);
+            if after.has_objects(&target) || reader.base.has_objects(&target) {
+                let message = format!(
+                    "the chart of {id} changes but keeps its version, so Flux does not apply it, and later plans \
+                     assume that it has; raise the version in Chart.yaml"
+                );
+                warnings.push((at.clone(), message));
             }
-        };
-        after.check()?;
-        base_tree.unreadable.extend(before.rejections());
-        builds::name_changed_files((&base_tree, &before), (&mut new_tree, &after));
-        new_walk.is_tolerant = true;
-        let third = match Earlier::of(&base_tree, &new_tree, [base.variables, new.variables]) {
-            Some(earlier) => Some(reader.read(new, &mut new_walk, Some(&earlier))?.0),
-            None => None,
-        };
-        let unbuilt = builds::warnings(&before, &after, &reader.fallbacks);
-        let roots = [follow::repositories(new), follow::repositories(base)].concat();
-        Ok(Self { base: base_tree, new: new_tree, third, unbuilt, roots })
+        }
+        let roots = [follow::repositories(new), base_roots].concat();
+        Ok(Self { base: base_tree, new: new_tree, others, warnings, roots })
     }
 }
 
@@ -73,7 +109,7 @@ impl States {
 impl Tree {
     /// Reads one side without programs.
     pub(super) fn of(side: Side<'_>) -> Result<Self, CliError> {
-        let builder = Builder::new(Programs::within(Vec::new()));
-        Ok(Reader { builder, fallbacks: Fallbacks::new() }.read(side, &mut Walk::new(side), None)?.0)
+        let mut reader = Reader::new(Programs::within(Vec::new()), Exclusions::default());
+        Ok(reader.read(side, &mut Walk::new(side), None)?.0)
     }
 }

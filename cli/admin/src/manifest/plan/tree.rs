@@ -6,13 +6,19 @@ use serde_json::Value;
 #[cfg(test)]
 use tidemill_cli_common::error::CliError;
 
-use super::{builds::Target, finding::ObjectId, network, variables::Variables};
+use super::{
+    builds::{Target, Unbuilt},
+    finding::ObjectId,
+    network,
+    releases::Release,
+    variables::Variables,
+};
 use crate::manifest::{documents, kind::Kind};
 
 /// An `apiVersion` with this in it is ours, or a misspelling that must not be skipped.
 const GROUP_STEM: &str = "tidemil";
 /// The groups and kinds of other projects that can delete Tidemill's objects, or give them values or credentials.
-const RELATED: [(&str, &str); 13] = [
+const RELATED: [(&str, &str); 14] = [
     ("v1", "Namespace"),
     ("v1", "PersistentVolumeClaim"),
     ("v1", "ConfigMap"),
@@ -24,6 +30,7 @@ const RELATED: [(&str, &str); 13] = [
     ("source.toolkit.fluxcd.io", "GitRepository"),
     ("source.toolkit.fluxcd.io", "OCIRepository"),
     ("source.toolkit.fluxcd.io", "Bucket"),
+    ("source.toolkit.fluxcd.io", "HelmChart"),
     ("argoproj.io", "Application"),
     ("argoproj.io", "ApplicationSet"),
 ];
@@ -82,6 +89,26 @@ impl Document {
         !value.is_null() && *value != "false" && *value != false
     }
 
+    /// Applies the `targetNamespace` of a Flux Kustomization, which renames a Namespace too.
+    pub(super) fn move_to(&mut self, namespace: &str) {
+        let field = if self.value["kind"] == "Namespace" { "name" } else { "namespace" };
+        if let Some(metadata) = self.value.get_mut("metadata").and_then(Value::as_object_mut) {
+            metadata.insert(field.to_owned(), namespace.into());
+        }
+    }
+
+    /// Applies Flux's `commonMetadata`.
+    pub(super) fn add_metadata(&mut self, common: &Value) {
+        let Some(metadata) = self.value.get_mut("metadata").and_then(Value::as_object_mut) else { return };
+        for field in ["labels", "annotations"] {
+            if let Some(added) = common[field].as_object() {
+                let mut all = metadata.get(field).and_then(Value::as_object).cloned().unwrap_or_default();
+                all.extend(added.clone());
+                metadata.insert(field.to_owned(), all.into());
+            }
+        }
+    }
+
     pub(super) fn set_default_namespace(&mut self, namespace: &str) {
         if let Some(metadata) = self.value.get_mut("metadata").and_then(Value::as_object_mut)
             && metadata.get("namespace").is_none_or(|given| given.is_null() || given == "")
@@ -92,7 +119,7 @@ impl Document {
 }
 
 /// Something whose effect on Tidemill's objects is unknown. That is harmless only while it stays the same.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Opaque {
     pub(super) at: String,
     /// What it is, as the subject of a sentence.
@@ -105,13 +132,23 @@ pub(super) struct Opaque {
     pub(super) hides_objects: bool,
     /// Set if it is an object of Flux or Argo CD.
     pub(super) applier: Option<ObjectId>,
+    /// Its builds that have no result.
+    pub(super) unbuilt: Vec<Unbuilt>,
+    /// The line that would exclude its source in another repository.
+    pub(super) line: Option<String>,
 }
 
 impl Opaque {
-    /// A file or a remote resource that may have any objects.
+    /// A file or a folder that may have any objects.
     pub(super) fn unread(at: &str, what: String) -> Self {
-        let at = at.to_owned();
-        Self { at, what, content: Value::Null, matters: true, hides_objects: true, applier: None }
+        Self { at: at.to_owned(), what, matters: true, hides_objects: true, ..Self::default() }
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        let mut pairs = self.unbuilt.iter().zip(&other.unbuilt);
+        self.content == other.content
+            && self.unbuilt.len() == other.unbuilt.len()
+            && pairs.all(|(one, other)| one.inputs.is_some() && one.inputs == other.inputs)
     }
 }
 
@@ -142,6 +179,8 @@ pub(super) struct Tree {
     pub(super) related: Vec<Document>,
     /// By a key that is the same on both sides.
     pub(super) opaque: BTreeMap<String, Opaque>,
+    /// The releases of the HelmReleases whose charts are built.
+    pub(super) releases: BTreeMap<ObjectId, Release>,
     /// Whether the user named any path for this side.
     pub(super) is_given: bool,
 }
@@ -162,6 +201,17 @@ impl Tree {
     /// Whether it certainly has no Tidemill objects.
     pub(super) fn is_empty(&self) -> bool {
         self.documents.is_empty() && self.unreadable.is_empty()
+    }
+
+    /// The number of kustomizations and charts that cannot be built, without those that the list excludes.
+    pub(super) fn unbuilt(&self) -> usize {
+        self.opaque.values().map(|opaque| opaque.unbuilt.len()).sum()
+    }
+
+    /// Marks the objects of a hidden folder, whose mistakes only get a warning.
+    pub(super) fn mark_stray(&mut self) {
+        self.stray_errors = std::mem::take(&mut self.unreadable);
+        self.all_mut().for_each(|document| document.is_stray = true);
     }
 
     /// Adds the objects of a text among the new manifests.
@@ -208,6 +258,7 @@ impl Tree {
         self.skipped += other.skipped;
         self.related.extend(other.related);
         self.opaque.extend(other.opaque);
+        self.releases.extend(other.releases);
     }
 
     pub(super) fn all_mut(&mut self) -> impl Iterator<Item = &mut Document> {

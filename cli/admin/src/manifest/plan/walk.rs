@@ -4,17 +4,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
-    rc::Rc,
 };
 
-use serde_json::Value;
 use tidemill_cli_common::error::{CliError, unreadable};
 
 use super::{
-    edits::Edits,
+    build::kustomize,
     glob,
-    kustomize::{self, Kustomization},
-    tree::{Document, Opaque, Side, Tree},
+    tree::{Side, Tree},
 };
 use crate::manifest::{
     documents, folders,
@@ -27,86 +24,35 @@ const MAX_PATHS: usize = 200_000;
 const MAX_BYTES: usize = 256 << 20;
 /// Flux applies all hidden folders but these.
 const NEVER_APPLIED: [&str; 3] = [".git", ".github", ".circleci"];
+const CHART: &str = "Chart.yaml";
 pub(super) const IGNORED: &str = "A .sourceignore file hides it from Flux.";
 
-/// What the hidden folders of a walk are.
+/// For whom a walk lists.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hidden {
-    /// The user has named a folder above them, so a mistake there only gets a warning.
-    MayBeStray,
-    /// Flux or Argo CD applies them like any other.
-    Applied,
+pub(super) enum Reader {
+    /// The user has named a folder above the hidden ones, so a mistake there only gets a warning.
+    User,
+    /// Flux applies hidden folders like any other.
+    Flux,
+    /// Argo CD and Helm do too, and only the top folder can be a kustomization or a chart.
+    Flat,
 }
 
-/// A kustomization or a chart that the walk has not reached through another one.
-#[derive(Debug)]
+/// A kustomization or a chart. Only its program can tell which objects it has.
 pub(super) struct Unit {
     pub(super) path: PathBuf,
     /// Its path without links.
     pub(super) real: PathBuf,
+    /// The file in `real` that makes it one.
+    pub(super) marker: PathBuf,
     /// The number of the walk's start, and the path from there.
     pub(super) inner: PathBuf,
+    pub(super) is_stray: bool,
 }
 
-/// How the folders above a file change its meaning.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Scope {
-    /// The edits of its kustomizations, the outermost first.
-    pub(super) edits: Vec<Rc<Edits>>,
-    /// The folder whose build has the file's objects.
-    pub(super) unit: Option<Rc<Unit>>,
-    /// Set if the objects are incomplete until a tool has built them.
-    pub(super) unbuilt: Option<Unbuilt>,
-    /// The inputs of that tool, other than the files with the objects.
-    pub(super) recipe: Vec<Rc<Value>>,
-    /// The hidden folder that the walk has entered by itself, without links.
-    hidden: Option<PathBuf>,
-    /// A file is read once for each key.
-    key: (Option<String>, Option<String>, BTreeSet<String>),
-}
-
-#[derive(Clone, Debug)]
-pub(super) struct Unbuilt {
-    folder: String,
-    why: String,
-    command: &'static str,
-}
-
-impl Unbuilt {
-    /// `cause` says why the plan has not built it.
-    pub(super) fn error(&self, cause: Option<&str>) -> CliError {
-        let Self { folder, why, command } = self;
-        let why = cause
-            .map_or_else(|| why.clone(), |cause| format!("{why}, and the plan cannot build it: {cause}"));
-        CliError::usage(folder, why)
-            .help(format!("build it first, and plan the result: {command} {folder} > built.yaml"))
-    }
-}
-
-impl Scope {
-    /// Whether a path without links is in a hidden folder that neither the user nor a kustomization has named.
-    pub(super) fn hides(&self, real: &Path) -> bool {
-        self.hidden.as_ref().is_some_and(|hidden| real.starts_with(hidden))
-    }
-
-    /// Marks the objects of a file that the scope hides, whose mistakes only get a warning.
-    pub(super) fn mark_strays(&self, real: &Path, tree: &mut Tree) {
-        if self.hides(real) {
-            tree.stray_errors = std::mem::take(&mut tree.unreadable);
-            tree.all_mut().for_each(|document| document.is_stray = true);
-        }
-    }
-
-    /// The scope of the objects that a program has built from this one's files.
-    pub(super) fn after_build(&self) -> Self {
-        Self { hidden: self.hidden.clone(), ..Self::default() }
-    }
-
-    fn needs_build(&mut self, folder: &Path, why: String, command: &'static str, recipe: Value) {
-        let folder = folder.display().to_string();
-        self.key.1.get_or_insert_with(|| folder.clone());
-        self.unbuilt.get_or_insert(Unbuilt { folder, why, command });
-        self.recipe.push(Rc::new(recipe));
+impl Unit {
+    pub(super) fn is_chart(&self) -> bool {
+        self.marker.ends_with(CHART)
     }
 }
 
@@ -115,15 +61,30 @@ pub(super) struct File {
     pub(super) path: PathBuf,
     /// Its path without links.
     pub(super) real: PathBuf,
-    pub(super) scope: Rc<Scope>,
+    /// Whether it is in a hidden folder that the user has not named.
+    is_stray: bool,
     /// Whether the user named it, and not only its folder.
     is_named: bool,
 }
 
 impl File {
-    /// Whether Argo CD would evaluate it. The plan reads a file that is named or listed, whatever its name.
+    /// Whether Argo CD would evaluate it. The plan reads a file that is named, whatever its name.
     pub(super) fn is_jsonnet(&self) -> bool {
-        is_jsonnet(&self.path) && !self.is_named && self.scope.edits.is_empty()
+        is_jsonnet(&self.path) && !self.is_named
+    }
+}
+
+/// What a walk has found. It does not enter the units.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub(super) files: Vec<File>,
+    pub(super) units: Vec<Unit>,
+}
+
+impl Listing {
+    /// The files and the units' markers, without links.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.files.iter().map(|file| &file.real).chain(self.units.iter().map(|unit| &unit.marker))
     }
 }
 
@@ -134,7 +95,7 @@ pub(super) struct Walk {
     pub(super) is_tolerant: bool,
     /// The paths of the other side, without links.
     other: Vec<PathBuf>,
-    /// What was found outside the manifests: errors, remote resources and generated ConfigMaps.
+    /// The errors outside the manifests.
     pub(super) extra: Tree,
     parsed: BTreeMap<PathBuf, Tree>,
     /// For each folder, its `.sourceignore` and whether it is the root of a repository.
@@ -153,7 +114,21 @@ fn is_jsonnet(path: &Path) -> bool {
 }
 
 pub(super) fn is_chart(folder: &Path) -> bool {
-    folder.join("Chart.yaml").is_file()
+    folder.join(CHART).is_file()
+}
+
+fn marker_in(folder: &Path) -> Option<PathBuf> {
+    kustomize::file_in(folder).or_else(|| is_chart(folder).then(|| folder.join(CHART)))
+}
+
+/// The path without links, if it is a hidden folder whose mistakes only get a warning.
+fn hidden_folder(path: &Path, reader: Reader) -> Option<PathBuf> {
+    let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    if reader == Reader::User && is_hidden && path.is_dir() && !path.is_symlink() {
+        path.canonicalize().ok()
+    } else {
+        None
+    }
 }
 
 pub(super) fn is_repository(folder: &Path) -> bool {
@@ -210,97 +185,78 @@ impl Walk {
         Ok(())
     }
 
-    /// As [`Self::fail`], but only notes an error at a path that `scope` hides.
-    pub(super) fn fail_at(&mut self, scope: &Scope, real: &Path, error: CliError) -> Result<(), CliError> {
-        if !scope.hides(real) {
+    /// As [`Self::fail`], but only notes an error in a hidden folder.
+    fn fail_at(&mut self, is_stray: bool, error: CliError) -> Result<(), CliError> {
+        if !is_stray {
             return self.fail(error);
         }
         self.extra.stray_errors.push((error.what, error.why));
         Ok(())
     }
 
-    /// The files among `starts`, and those in its folders.
-    pub(super) fn list(&mut self, starts: &[PathBuf], hidden: Hidden) -> Result<Vec<File>, CliError> {
-        let mut files = Vec::new();
-        // Links and kustomizations can lead to a path several times, or in a circle.
+    /// The files and units among `starts`, and those in its folders.
+    pub(super) fn list(&mut self, starts: &[PathBuf], reader: Reader) -> Result<Listing, CliError> {
+        let mut listing = Listing::default();
+        // Links can lead to a path several times, or in a circle.
         let mut visited = BTreeSet::new();
         for (number, start) in starts.iter().enumerate() {
             let start = kustomize::folder_of(start).unwrap_or_else(|| start.clone());
             if start == Path::new("-") || !(start.is_file() || start.is_dir()) {
-                files.push(File { real: start.clone(), path: start, scope: Rc::default(), is_named: true });
+                listing.files.push(File {
+                    real: start.clone(),
+                    path: start,
+                    is_stray: false,
+                    is_named: true,
+                });
                 continue;
             }
-            let mut pending = vec![(start.clone(), Rc::<Scope>::default())];
-            while let Some((path, scope)) = pending.pop() {
+            // Each path has the hidden folder through which the walk has reached it, without links.
+            let mut pending = vec![(start.clone(), None::<PathBuf>)];
+            while let Some((path, hidden)) = pending.pop() {
                 self.paths += 1;
                 limit(self.paths, MAX_PATHS, "files and folders")?;
-                match path.canonicalize() {
+                let real = match path.canonicalize() {
+                    Ok(real) => real,
                     Err(error) => {
-                        let folder = path.ancestors().find_map(|folder| folder.canonicalize().ok());
-                        self.fail_at(&scope, &folder.unwrap_or_default(), unreadable(&path, &error))?;
+                        self.fail_at(hidden.is_some(), unreadable(&path, &error))?;
+                        continue;
                     }
-                    Ok(real) if !visited.insert((real.clone(), scope.key.clone())) => {}
-                    Ok(real) if real.is_file() => {
-                        files.push(File { is_named: path == start, path, real, scope });
-                    }
-                    Ok(real) if real.is_dir() => {
-                        let mut own = Scope::clone(&scope);
-                        if own.unit.is_none() && (is_chart(&real) || kustomize::file_in(&real).is_some()) {
-                            let inner = Path::new(&number.to_string())
-                                .join(path.strip_prefix(&start).unwrap_or(&path));
-                            own.unit = Some(Rc::new(Unit { path: path.clone(), real: real.clone(), inner }));
-                        }
-                        match self.folder(&path, own, hidden) {
-                            Ok(inner) => pending.extend(inner.into_iter().rev()),
-                            Err(error) => self.fail_at(&scope, &real, error)?,
-                        }
-                    }
+                };
+                if !visited.insert(real.clone()) {
+                    continue;
+                }
+                let is_stray = hidden.as_ref().is_some_and(|hidden| real.starts_with(hidden));
+                let is_named = path == start;
+                if real.is_file() {
+                    listing.files.push(File { path, real, is_stray, is_named });
+                } else if !real.is_dir() {
                     // Reading a pipe or a device might never end.
-                    Ok(real) => {
-                        let error = CliError::usage(path.display().to_string(), "it is not a regular file");
-                        self.fail_at(&scope, &real, error)?;
+                    self.fail_at(
+                        is_stray,
+                        CliError::usage(path.display().to_string(), "it is not a regular file"),
+                    )?;
+                } else if (is_named || reader != Reader::Flat)
+                    && let Some(marker) = marker_in(&real)
+                {
+                    let inner =
+                        Path::new(&number.to_string()).join(path.strip_prefix(&start).unwrap_or(&path));
+                    listing.units.push(Unit { path, real, marker, inner, is_stray });
+                } else {
+                    match self.entries(&path) {
+                        Ok(entries) => pending.extend(entries.into_iter().rev().map(|entry| {
+                            let own = hidden.clone().or_else(|| hidden_folder(&entry, reader));
+                            (entry, own)
+                        })),
+                        Err(error) => self.fail_at(is_stray, error)?,
                     }
                 }
             }
         }
-        Ok(files)
+        Ok(listing)
     }
 
-    /// The paths that count in a folder, each with its scope.
-    fn folder(
-        &mut self,
-        path: &Path,
-        mut scope: Scope,
-        hidden: Hidden,
-    ) -> Result<Vec<(PathBuf, Rc<Scope>)>, CliError> {
-        if let Some(kustomization) = Kustomization::read(path)? {
-            let Kustomization { at, resources, remote, generated, edits, transformers } = kustomization;
-            scope.key.0 = scope.key.0.take().or_else(|| edits.namespace.clone());
-            scope.key.2.extend(edits.annotations_of_tools());
-            if let Some(field) = transformers.keys().next() {
-                let why =
-                    format!("its kustomization has the field {field:?}, which can change Tidemill objects");
-                let patches = edits.patches.clone();
-                let recipe = Value::from(vec![Value::Object(transformers), patches.into()]);
-                scope.needs_build(path, why, "kubectl kustomize", recipe);
-            }
-            scope.edits.push(Rc::new(edits));
-            for resource in remote {
-                let mut opaque =
-                    Opaque::unread(&at, format!("the remote resource {resource}, or its kustomization,"));
-                opaque.content = scope.key.0.clone().into();
-                self.extra.opaque.insert(format!("{resource} in {:?}", scope.key.0), opaque);
-            }
-            let documents =
-                generated.into_iter().map(|value| Document { at: at.clone(), value, ..Document::default() });
-            self.extra.related.extend(documents);
-            let scope = Rc::new(scope);
-            return Ok(resources.into_iter().map(|resource| (resource, Rc::clone(&scope))).collect());
-        }
-        if is_chart(path) {
-            let why = "it is a Helm chart with Tidemill objects".to_owned();
-            scope.needs_build(path, why, "helm template", optional_text(&path.join("values.yaml"))?.into());
-        }
+    /// The paths that count in a plain folder, in order.
+    fn entries(&mut self, path: &Path) -> Result<Vec<PathBuf>, CliError> {
         let mut inner = Vec::new();
         for entry in fs::read_dir(path).map_err(|e| unreadable(path, &e))? {
             let entry = entry.map_err(|e| unreadable(path, &e))?.path();
@@ -312,21 +268,7 @@ impl Walk {
             limit(self.paths + inner.len(), MAX_PATHS, "files and folders")?;
         }
         inner.sort();
-        let scope = Rc::new(scope);
-        let scope_of = |entry: &Path| {
-            let is_hidden = entry.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-            if hidden == Hidden::MayBeStray
-                && is_hidden
-                && scope.hidden.is_none()
-                && entry.is_dir()
-                && !entry.is_symlink()
-            {
-                Rc::new(Scope { hidden: entry.canonicalize().ok(), ..Scope::clone(&scope) })
-            } else {
-                Rc::clone(&scope)
-            }
-        };
-        Ok(inner.iter().map(|entry| (entry.clone(), scope_of(entry))).collect())
+        Ok(inner)
     }
 
     fn is_wanted(&self, entry: &Path) -> bool {
@@ -344,25 +286,18 @@ impl Walk {
         !(NEVER_APPLIED.iter().any(|never| name == *never) || is_repository(entry) || holds_other_side)
     }
 
-    /// The objects of a file, after the edits of its kustomizations.
+    /// The objects of a file.
     pub(super) fn load(&mut self, file: &File) -> Result<Tree, CliError> {
         let mut tree = match self.parse(file) {
             Ok(tree) => tree,
             // A path that the user gave must exist.
             Err(error) if file.is_named && !file.real.is_file() => return Err(error),
-            Err(error) => return self.fail_at(&file.scope, &file.real, error).map(|()| Tree::default()),
+            Err(error) => return self.fail_at(file.is_stray, error).map(|()| Tree::default()),
         };
         limit(self.bytes, MAX_BYTES, "bytes")?;
-        // Patches are followed only for the other kinds, and the caller refuses the rest.
-        for edits in file.scope.edits.iter().rev() {
-            if let Err(why) = edits.apply(&mut tree, file.scope.unbuilt.is_none()) {
-                self.fail_at(&file.scope, &file.real, CliError::usage(file.path.display().to_string(), why))?;
-            }
+        if file.is_stray {
+            tree.mark_stray();
         }
-        if !file.scope.edits.is_empty() {
-            tree.retain(&|document| !document.is_local_config());
-        }
-        file.scope.mark_strays(&file.real, &mut tree);
         Ok(tree)
     }
 

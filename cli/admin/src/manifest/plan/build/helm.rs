@@ -4,14 +4,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use tidemill_crd::{GROUP, VERSION};
+use tidemill_types::text::decode;
 
 use super::{Built, Inputs, Job, program::Program};
 use crate::manifest::{
     documents,
-    plan::{
-        paths,
-        tree::{items, mentions_our_api},
-    },
+    plan::{paths, releases::Release, tree::items},
 };
 
 /// Charts within charts.
@@ -37,47 +35,57 @@ const ARGO_OPTIONS: [&str; 14] = [
 ];
 
 /// A chart, and the flags so far.
+#[derive(Clone)]
 pub(in crate::manifest::plan) struct Chart {
     inputs: Inputs,
+    /// Its folder, or its archive.
+    path: PathBuf,
     flags: Vec<String>,
 }
 
 impl Chart {
-    pub(in crate::manifest::plan) fn read(root: &Path, folder: &Path) -> Self {
-        let mut chart = Self { inputs: Inputs::new(root, folder), flags: Vec::new() };
-        chart.add(folder, folder, 0);
+    pub(in crate::manifest::plan) fn read(root: &Path, path: &Path) -> Self {
+        let folder = if path.is_file() { path.parent().unwrap_or(root) } else { path };
+        let mut chart = Self { inputs: Inputs::new(root, folder), path: path.to_owned(), flags: Vec::new() };
+        chart.add(path, path, 0);
         // A schema can refer to URLs, which Helm fetches. Only recent versions have the flag that archives need.
         chart.inputs.files.retain(|path, _| !path.ends_with("values.schema.json"));
         if chart.inputs.paths().any(|path| is_archive(path)) {
             chart.flags.push("--skip-schema-validation".to_owned());
         }
-        for (path, content) in chart.inputs.files.clone() {
-            let text = String::from_utf8_lossy(&content);
-            let is_template = paths::relative(folder, &path).iter().any(|name| name == "templates");
-            if let Some(function) = ["lookup", "getHostByName"].into_iter().find(|name| calls(&text, name)) {
-                chart.inputs.forbid(format!("{} calls `{function}`", chart.inputs.shown(&path)));
-            }
-            let is_unrelated = if is_template {
-                !mentions_our_api(&text) && !calls(&text, "define")
-            } else {
-                ["Chart.yaml", "Chart.lock", "README.md"].iter().any(|name| path.ends_with(name))
-                    || is_archive(&path)
-            };
-            if !is_unrelated {
-                chart.inputs.compared.insert(path);
-            }
+        // Without a cluster, these functions return nothing, so the output would not be the real one.
+        let call = chart.inputs.texts().find_map(|(file, text)| {
+            let function = ["lookup", "getHostByName"].into_iter().find(|name| calls(&text, name))?;
+            Some(format!("{} calls `{function}`", chart.inputs.shown(file)))
+        });
+        if let Some(call) = call {
+            chart.inputs.forbid(call);
         }
         chart
+    }
+
+    pub(in crate::manifest::plan) fn sources(&self) -> impl Iterator<Item = &PathBuf> {
+        self.inputs.sources.iter()
+    }
+
+    /// The `Chart.yaml` at `place`. Helm says what is wrong with one that cannot be parsed.
+    fn description(&self, place: &Path) -> Value {
+        let text = self.inputs.files.get(&place.join("Chart.yaml")).and_then(|content| decode(content).ok());
+        text.and_then(|text| serde_saphyr::from_str::<Value>(&text).ok()).unwrap_or_default()
+    }
+
+    /// Whether the files differ, but not the name or the version.
+    pub(in crate::manifest::plan) fn differs_within_version(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|chart| chart.description(&chart.path));
+        own["name"] == others["name"]
+            && own["version"] == others["version"]
+            && self.inputs.layout() != other.inputs.layout()
     }
 
     /// Adds the chart in `folder` as `place`, with its dependencies.
     fn add(&mut self, folder: &Path, place: &Path, depth: usize) {
         self.inputs.add_all(folder, place);
-        let description = self.inputs.files.get(&place.join("Chart.yaml"));
-        let description: Option<Value> =
-            description.and_then(|content| serde_saphyr::from_str(&String::from_utf8_lossy(content)).ok());
-        // Helm says what is wrong with one that cannot be parsed.
-        for dependency in items(&description.unwrap_or_default()["dependencies"]) {
+        for dependency in items(&self.description(place)["dependencies"]) {
             let name = dependency["name"].as_str().unwrap_or_default();
             let charts = place.join("charts");
             let is_included =
@@ -101,25 +109,21 @@ impl Chart {
     pub(in crate::manifest::plan) fn job(mut self, release: &str, namespace: &str) -> Job {
         self.flags.extend([format!("--namespace={namespace}"), format!("--api-versions={GROUP}/{VERSION}")]);
         self.flags.extend(KINDS.map(|kind| format!("--api-versions={GROUP}/{VERSION}/{kind}")));
-        self.flags.extend(["--skip-tests", "--", release, "."].map(str::to_owned));
+        let chart = paths::reference(&self.inputs.folder, &self.path);
+        self.flags.extend(["--skip-tests", "--", release, chart.as_str()].map(str::to_owned));
         Job { program: Program::Helm, arguments: self.flags, inputs: self.inputs }
     }
 
-    /// As Flux builds it for a HelmRelease. `sources` has the object for each entry of `valuesFrom`, or null.
-    /// The paths of values files start at `top`.
-    pub(in crate::manifest::plan) fn job_of_flux(
-        mut self,
-        release: &Value,
-        sources: &[Value],
-        top: &Path,
-    ) -> Job {
-        let (metadata, spec) = (&release["metadata"], &release["spec"]);
-        let chart = &spec["chart"]["spec"];
+    /// As Flux packages it for the spec of a HelmChart. The paths of values files start at `top`.
+    pub(in crate::manifest::plan) fn packaged(mut self, chart: &Value, top: &Path) -> Self {
         let files: Vec<&str> = items(&chart["valuesFiles"]).iter().filter_map(Value::as_str).collect();
         if !files.is_empty() {
             // These files replace the chart's own values, and may include them.
             let own = self.inputs.folder.join("values.yaml");
             self.inputs.put(own, b"{}");
+            if self.path != self.inputs.folder {
+                self.inputs.forbid("the plan cannot replace the values of a packed chart");
+            }
         }
         for file in files {
             self.values_file(
@@ -127,6 +131,12 @@ impl Chart {
                 chart["ignoreMissingValuesFiles"] == true,
             );
         }
+        self
+    }
+
+    /// As Flux builds it for a HelmRelease. `sources` has the object for each entry of `valuesFrom`, or null.
+    pub(in crate::manifest::plan) fn job_of_flux(mut self, release: &Value, sources: &[Value]) -> Job {
+        let spec = &release["spec"];
         for (reference, source) in items(&spec["valuesFrom"]).iter().zip(sources) {
             match source["data"][reference["valuesKey"].as_str().unwrap_or("values.yaml")].as_str() {
                 Some(text) if reference["kind"] == "ConfigMap" && reference["targetPath"].is_null() => {
@@ -141,15 +151,12 @@ impl Chart {
         if !items(&spec["postRenderers"]).is_empty() {
             self.inputs.forbid("it has post-renderers");
         }
-        let (name, target) =
-            (metadata["name"].as_str().unwrap_or_default(), spec["targetNamespace"].as_str());
-        let default = target.map_or_else(|| name.to_owned(), |target| format!("{target}-{name}"));
+        let Release { name, namespace, .. } = Release::of(release, None);
         // Flux shortens a longer default with a hash.
-        if spec["releaseName"].is_null() && default.len() > 53 {
+        if spec["releaseName"].is_null() && name.len() > 53 {
             self.inputs.forbid("its release name is longer than 53 characters");
         }
-        let namespace = target.or_else(|| metadata["namespace"].as_str()).unwrap_or("default");
-        self.job(spec["releaseName"].as_str().unwrap_or(&default), namespace)
+        self.job(&name, &namespace)
     }
 
     /// As Argo CD builds it for an Application, whose source has the Helm `options`.
@@ -214,7 +221,7 @@ impl Chart {
         };
         // The chart's own values may have been replaced in the copy.
         let place = if real == self.inputs.folder.join("values.yaml") {
-            let place = self.inputs.generate("");
+            let place = self.inputs.generate(b"");
             self.inputs.files.remove(&place);
             place
         } else {
@@ -225,7 +232,7 @@ impl Chart {
     }
 
     fn values(&mut self, text: &str) {
-        let place = self.inputs.generate(text);
+        let place = self.inputs.generate(text.as_bytes());
         self.pass(&place);
     }
 
@@ -236,7 +243,6 @@ impl Chart {
             self.inputs.forbid(format!("the name of {reference:?} has a comma, a quote or a line break"));
         }
         self.flags.push(format!("--values={reference}"));
-        self.inputs.compared.insert(place.to_owned());
     }
 }
 
@@ -254,12 +260,13 @@ fn calls(template: &str, name: &str) -> bool {
 
 /// The objects in Helm's output, in which a comment names each template after its chart.
 pub(super) fn objects(text: &str) -> Result<Built, String> {
-    let mut built = Vec::new();
+    let mut built = Built::default();
     for part in format!("\n{text}").split("\n---\n# Source: ").skip(1) {
         let (source, manifests) = part.split_once('\n').unwrap_or((part, ""));
-        let file: PathBuf = Path::new(source).iter().skip(1).collect();
+        let (chart, file) = source.split_once('/').unwrap_or((source, ""));
+        built.chart = Some(chart.to_owned());
         for (_, object) in documents::split_like_kubectl(source, &format!("{manifests}\n")) {
-            built.push((file.clone(), object.map_err(|why| format!("{source}: {why}"))?));
+            built.objects.push((PathBuf::from(file), object.map_err(|why| format!("{source}: {why}"))?));
         }
     }
     Ok(built)

@@ -8,7 +8,7 @@ use std::{
     rc::Rc,
 };
 
-use serde_json::Value;
+use tidemill_types::text::decode;
 
 use super::Layout;
 use crate::manifest::plan::{paths, tree::mentions_our_api};
@@ -17,10 +17,8 @@ use crate::manifest::plan::{paths, tree::mentions_our_api};
 const MAX_PATHS: usize = 50_000;
 /// The files of one build, in bytes.
 const MAX_BYTES: usize = 64 << 20;
-/// A text with one of these may have an object that applies Tidemill's objects.
-const SIGNS_OF_APPLIERS: [&str; 3] =
-    ["kustomize.toolkit.fluxcd.io/v", "helm.toolkit.fluxcd.io/v", "argoproj.io/v"];
 
+#[derive(Clone)]
 pub(in crate::manifest::plan) struct Inputs {
     /// The repository, without links.
     root: PathBuf,
@@ -28,10 +26,12 @@ pub(in crate::manifest::plan) struct Inputs {
     pub(in crate::manifest::plan) folder: PathBuf,
     /// By absolute path, with the content that the program gets.
     pub(super) files: BTreeMap<PathBuf, Rc<[u8]>>,
-    /// The files that the fallback reader must compare as text, because it cannot evaluate them.
-    pub(super) compared: BTreeSet<PathBuf>,
-    /// Whether any file can change any object, so that the fallback reader must compare all of them.
-    pub(super) is_entangled: bool,
+    /// The files of the repository among them, by their own paths and by those in the copy.
+    pub(in crate::manifest::plan) sources: BTreeSet<PathBuf>,
+    /// Whether every file that the build refers to could be read.
+    pub(super) is_complete: bool,
+    /// The first mistake for which the program would reject them.
+    pub(super) mistake: Option<String>,
     /// The first reason not to run the program.
     pub(super) obstacle: Option<String>,
     paths: usize,
@@ -44,8 +44,9 @@ impl Inputs {
             root: root.to_owned(),
             folder: folder.to_owned(),
             files: BTreeMap::new(),
-            compared: BTreeSet::new(),
-            is_entangled: false,
+            sources: BTreeSet::new(),
+            is_complete: true,
+            mistake: None,
             obstacle: None,
             paths: 0,
             bytes: 0,
@@ -56,12 +57,17 @@ impl Inputs {
     pub(in crate::manifest::plan) fn of_plugin(root: &Path, folder: &Path) -> Self {
         let mut inputs = Self::new(root, folder);
         inputs.add_all(folder, folder);
-        inputs.is_entangled = true;
         inputs
     }
 
     pub(in crate::manifest::plan) fn forbid(&mut self, why: impl Into<String>) {
         self.obstacle.get_or_insert_with(|| why.into());
+    }
+
+    /// Forbids the build because an input is left out, which may change without the plan noticing.
+    pub(super) fn leave_out(&mut self, why: String) {
+        self.is_complete = false;
+        self.forbid(why);
     }
 
     /// A path as messages show it.
@@ -73,13 +79,14 @@ impl Inputs {
     pub(super) fn resolve(&mut self, path: &Path) -> Option<PathBuf> {
         self.paths += 1;
         if self.paths > MAX_PATHS {
-            self.forbid(format!("it has more than {MAX_PATHS} files and folders"));
+            self.leave_out(format!("it has more than {MAX_PATHS} files and folders"));
             return None;
         }
         let found = path.canonicalize().ok();
         let real = found.clone().unwrap_or_else(|| paths::normalise(path));
         // Git keeps a pipeline's credentials in its folder.
         if !real.strip_prefix(&self.root).is_ok_and(|inner| inner.iter().all(|name| name != ".git")) {
+            self.is_complete &= found.is_none();
             self.forbid(format!("{} is outside the repository", self.shown(path)));
             return None;
         }
@@ -94,10 +101,11 @@ impl Inputs {
         match content(real, MAX_BYTES.saturating_sub(self.bytes)) {
             Ok(bytes) => {
                 self.put(place.to_owned(), &bytes);
+                self.sources.extend([real.to_owned(), place.to_owned()]);
                 self.files.get(place).cloned()
             }
             Err(error) => {
-                self.forbid(format!("{} cannot be read: {error}", self.shown(real)));
+                self.leave_out(format!("{} cannot be read: {error}", self.shown(real)));
                 None
             }
         }
@@ -121,7 +129,7 @@ impl Inputs {
                     let names = entries.iter().map(fs::DirEntry::file_name).filter(|name| name != ".git");
                     pending.extend(names.map(|name| (real.join(&name), place.join(&name))));
                 }
-                Err(error) => self.forbid(format!("{} cannot be read: {error}", self.shown(&real))),
+                Err(error) => self.leave_out(format!("{} cannot be read: {error}", self.shown(&real))),
             }
         }
     }
@@ -133,12 +141,12 @@ impl Inputs {
     }
 
     /// Adds a file that the repository does not have to the built folder, and returns its path.
-    pub(super) fn generate(&mut self, content: &str) -> PathBuf {
+    pub(super) fn generate(&mut self, content: &[u8]) -> PathBuf {
         let mut place = self.folder.join(format!("tidemill-plan-{}.yaml", self.files.len()));
         while self.files.contains_key(&place) || place.exists() {
             place.as_mut_os_string().push("_");
         }
-        self.put(place.clone(), content.as_bytes());
+        self.put(place.clone(), content);
         place
     }
 
@@ -150,40 +158,38 @@ impl Inputs {
         Layout { files: files.collect(), folder: paths::relative(top, &self.folder) }
     }
 
-    pub(in crate::manifest::plan) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.files.keys()
     }
 
+    /// The files that are text.
+    pub(super) fn texts(&self) -> impl Iterator<Item = (&PathBuf, String)> {
+        self.files.iter().filter_map(|(path, content)| Some((path, decode(content).ok()?)))
+    }
+
     pub(in crate::manifest::plan) fn mentions(&self, sign: &str) -> bool {
-        self.files.values().any(|content| String::from_utf8_lossy(content).contains(sign))
+        self.texts().any(|(_, text)| text.contains(sign))
     }
 
     pub(in crate::manifest::plan) fn mention_our_api(&self) -> bool {
-        self.files.values().any(|content| mentions_our_api(&String::from_utf8_lossy(content)))
+        self.texts().any(|(_, text)| mentions_our_api(&text))
     }
 
-    /// Other applications are not built, so that their mistakes fail no plan.
-    pub(in crate::manifest::plan) fn are_relevant(&self) -> bool {
-        self.mention_our_api() || SIGNS_OF_APPLIERS.iter().any(|sign| self.mentions(sign))
-    }
-
-    /// What must stay the same if the objects are not built.
-    pub(in crate::manifest::plan) fn unevaluated(&self) -> Value {
-        let files = self.files.iter().filter(|(path, _)| self.is_entangled || self.compared.contains(*path));
-        files.map(|(_, content)| Value::from(content.escape_ascii().to_string())).collect()
-    }
-
-    /// The files of the repository that `before` lacks or has with other content, each by its path from the built folder.
-    pub(in crate::manifest::plan) fn changed_since(&self, before: &Self) -> BTreeMap<PathBuf, String> {
+    /// The texts of the repository that `before` lacks or has with other content, each by its path from the built folder.
+    pub(in crate::manifest::plan) fn changed_since(
+        &self,
+        before: Option<&Self>,
+    ) -> BTreeMap<PathBuf, String> {
         let mut changed = BTreeMap::new();
-        for (path, content) in &self.files {
+        for path in self.files.keys() {
+            // The copy of a kustomization also has the edits of Flux or Argo CD, so the repository's files are compared.
+            let Ok(own) = content(path, MAX_BYTES) else { continue };
             let inner = paths::relative(&self.folder, path);
-            let old = paths::normalise(&before.folder.join(&inner));
-            // The copy of a kustomization also has the edits of Flux or Argo CD.
-            let is_same = before.files.get(&old) == Some(content)
-                || self::content(path, MAX_BYTES).ok() == self::content(&old, MAX_BYTES).ok();
-            if !is_same && path.is_file() {
-                changed.insert(inner, String::from_utf8_lossy(content).into_owned());
+            let old = before.map(|before| paths::normalise(&before.folder.join(&inner)));
+            if old.is_none_or(|old| content(&old, MAX_BYTES).ok().as_ref() != Some(&own))
+                && let Ok(text) = decode(&own)
+            {
+                changed.insert(inner, text);
             }
         }
         changed

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use tidemill_types::text::decode;
 
 use super::Inputs;
 use crate::manifest::plan::tree::items;
@@ -14,7 +15,6 @@ pub(in crate::manifest::plan) fn inputs(
     options: &Value,
 ) -> Inputs {
     let mut inputs = Inputs::new(root, folder);
-    inputs.is_entangled = true;
     let libraries = items(&options["libs"]).iter().filter_map(Value::as_str);
     let libraries: Vec<PathBuf> = libraries.map(|path| top.join(path.trim_start_matches('/'))).collect();
     let mut pending = files;
@@ -24,7 +24,9 @@ pub(in crate::manifest::plan) fn inputs(
         };
         let Some(content) = inputs.add_file(&real, &real) else { continue };
         let own = [path.parent().unwrap_or(folder), folder];
-        for name in imports(&String::from_utf8_lossy(&content)) {
+        // An imported file that is no text imports nothing.
+        let Ok(text) = decode(&content) else { continue };
+        for name in imports(&text) {
             let folders = own.into_iter().chain(libraries.iter().map(PathBuf::as_path));
             pending.extend(folders.map(|folder| folder.join(name)).filter(|path| path.is_file()));
         }

@@ -21,13 +21,19 @@ use serde_json::Value;
 use self::program::Program;
 pub(super) use self::{inputs::Inputs, program::Programs};
 
-/// The objects of a build, each with the path of its file from the built folder.
-pub(super) type Built = Vec<(PathBuf, Value)>;
+/// The output of a build.
+#[derive(Default)]
+pub(super) struct Built {
+    /// Each with the path of its file from the built folder.
+    pub(super) objects: Vec<(PathBuf, Value)>,
+    /// The name of the chart that has rendered them.
+    pub(super) chart: Option<String>,
+}
 
 /// Why a build has no result.
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
-    /// The program has rejected the inputs, with this message.
+    /// The inputs have a mistake, with this message.
     Rejected(String),
     /// The plan cannot or may not run the program, for this reason.
     Impossible(String),
@@ -42,23 +48,33 @@ pub(super) struct Job {
 }
 
 /// The files of a temporary copy by their paths in it, and the folder to build.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Layout {
     files: BTreeMap<PathBuf, Rc<[u8]>>,
     folder: PathBuf,
 }
 
+/// The arguments and the files of a job. Jobs with equal ones have the same result, wherever their repositories are.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fingerprint(Vec<String>, Layout);
+
 impl Job {
-    /// Whether both have the same result, wherever their repositories are.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.arguments == other.arguments && self.inputs.layout() == other.inputs.layout()
+    /// A build whose program the plan never runs.
+    pub(super) fn impossible(mut inputs: Inputs, why: &str) -> Self {
+        inputs.forbid(why);
+        Self { program: Program::Kustomize, arguments: Vec::new(), inputs }
+    }
+
+    /// `None` if some of the inputs cannot be read.
+    pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
+        self.inputs.is_complete.then(|| Fingerprint(self.arguments.clone(), self.inputs.layout()))
     }
 }
 
 /// Runs each distinct job once, so what a commit leaves alone costs one build and has the same objects on both sides.
 pub(super) struct Builder {
     programs: Programs,
-    results: BTreeMap<(Vec<String>, Layout), Result<Built, Failure>>,
+    results: BTreeMap<Fingerprint, Result<Rc<Built>, Failure>>,
 }
 
 impl Builder {
@@ -66,12 +82,15 @@ impl Builder {
         Self { programs, results: BTreeMap::new() }
     }
 
-    pub(super) fn build(&mut self, job: &Job) -> Result<Built, Failure> {
+    pub(super) fn build(&mut self, job: &Job) -> Result<Rc<Built>, Failure> {
+        if let Some(mistake) = &job.inputs.mistake {
+            return Err(Failure::Rejected(mistake.clone()));
+        }
         if let Some(obstacle) = &job.inputs.obstacle {
             return Err(Failure::Impossible(obstacle.clone()));
         }
-        let entry = self.results.entry((job.arguments.clone(), job.inputs.layout()));
-        entry.or_insert_with_key(|(_, layout)| run(&self.programs, job, layout)).clone()
+        let entry = self.results.entry(Fingerprint(job.arguments.clone(), job.inputs.layout()));
+        entry.or_insert_with_key(|key| run(&self.programs, job, &key.1).map(Rc::new)).clone()
     }
 }
 

@@ -131,5 +131,5 @@ async fn text(pipe: Option<impl AsyncRead + Unpin>, max_bytes: u64) -> io::Resul
         let message = format!("its output is larger than {max_bytes} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    tidemill_types::text::decode(&bytes).map_err(|error| io::Error::other(error.to_string()))
 }

@@ -1,10 +1,10 @@
-//! Builds the kustomizations and charts among the manifests that no object of Flux or Argo CD applies.
+//! Builds the kustomizations and charts among the manifests, each as it is without an object of Flux or Argo CD.
 
 use std::{
-    collections::BTreeMap,
+    cmp::Reverse,
+    collections::BTreeSet,
     env,
     path::{Path, PathBuf},
-    rc::Rc,
 };
 
 use serde_json::Value;
@@ -12,104 +12,98 @@ use tidemill_cli_common::error::CliError;
 
 use super::{Follower, Named};
 use crate::manifest::plan::{
-    build::{self, Built, helm::Chart},
-    builds::{Outcome, Target},
-    kustomize, paths,
-    tree::Tree,
+    build::{self, Built, Failure, Job, helm::Chart},
+    builds::Target,
+    exclusions, paths,
+    tree::{Opaque, Tree},
     walk::{self, Unit},
 };
 
 impl Follower<'_, '_> {
-    /// Replaces what the fallback reader has found in each folder that needs a build, and has a file that `is_wanted`.
-    pub(super) fn build_folders(
-        &mut self,
-        is_wanted: &dyn Fn(&Self, &Named) -> bool,
-    ) -> Result<(), CliError> {
-        let mut units: BTreeMap<PathBuf, Rc<Unit>> = BTreeMap::new();
-        for named in self.named.iter().filter(|named| named.scope.unbuilt.is_some() && is_wanted(self, named))
-        {
-            units.extend(named.scope.unit.iter().map(|unit| (unit.real.clone(), Rc::clone(unit))));
-        }
-        units.into_values().try_for_each(|unit| self.build_folder(&unit))
-    }
-
-    fn build_folder(&mut self, unit: &Unit) -> Result<(), CliError> {
-        let is_part = |named: &Named| named.scope.unit.as_ref().is_some_and(|own| own.real == unit.real);
-        let root = self.repository(&unit.real);
-        let job = if kustomize::file_in(&unit.real).is_some() {
-            build::kustomize::job(&root, &unit.real, &Value::Null, &[])
-        } else {
-            Chart::read(&root, &unit.real).job("release-name", self.side.namespace)
-        };
-        if !job.inputs.are_relevant() {
-            return Ok(());
-        }
-        let is_needed = self.named.iter().any(|named| {
-            is_part(named)
-                && !named.tree.is_empty()
-                && !self.covered.contains(&named.real)
-                && !named.is_hidden()
-        });
-        let target = Target::Folder(unit.inner.clone());
-        let parts = match self.builds.run(&target, &unit.path.display().to_string(), job, is_needed) {
-            Outcome::Built(built) => self.built(&target, built, [&unit.path, &unit.real])?,
-            Outcome::Rejected => BTreeMap::new(),
-            Outcome::Fallback => return Ok(()),
-        };
-        let Some(first) = self.named.iter().find(|named| is_part(named)) else { return Ok(()) };
-        let scope = Rc::new(first.scope.after_build());
-        self.named.retain(|named| !is_part(named));
-        for (real, mut tree) in parts {
-            scope.mark_strays(&real, &mut tree);
-            self.named.push(Named { real, scope: Rc::clone(&scope), tree });
-        }
-        walk::check_size(self.named.iter().map(|named| named.tree.documents.len()).sum())
-    }
-
-    /// Refuses the Tidemill objects that are left incomplete.
-    pub(super) fn refuse_unbuilt(&mut self) -> Result<(), CliError> {
-        for named in &mut self.named {
-            let Some(unbuilt) = &named.scope.unbuilt else { continue };
-            if named.tree.is_empty() || self.covered.contains(&named.real) {
+    /// Adds the objects of the units that no other one includes, and removes the files that they include.
+    pub(super) fn build_folders(&mut self, units: Vec<Unit>) -> Result<(), CliError> {
+        let mut jobs: Vec<(Job, Unit)> =
+            units.into_iter().map(|unit| (self.job_of_folder(&unit), unit)).collect();
+        // An overlay has more inputs than its base.
+        jobs.sort_by_key(|(job, _)| Reverse(job.inputs.sources.len()));
+        let mut included = BTreeSet::new();
+        let mut built = Vec::new();
+        for (job, unit) in jobs {
+            if included.contains(&unit.marker) {
                 continue;
             }
-            let cause = named.scope.unit.as_ref().and_then(|unit| {
-                let target = Target::Folder(unit.inner.clone());
-                self.builds
-                    .fallbacks
-                    .get(&target)
-                    .map(String::as_str)
-                    .or(self.builds.attempts.obstacle(&target))
-            });
-            self.walk.fail_at(&named.scope, &named.real, unbuilt.error(cause))?;
-            named.tree = Tree::default();
+            if !unit.is_stray {
+                included.extend(job.inputs.sources.iter().cloned());
+            }
+            built.push(self.build_folder(unit, job)?);
+            walk::check_size(built.iter().map(|named| named.tree.documents.len()).sum())?;
         }
+        self.named.retain(|named| !included.contains(&named.real));
+        self.named.extend(built);
+        self.included = included;
         Ok(())
     }
 
-    /// The objects of a build by their files. The folder is given as messages show it, and without links.
+    fn job_of_folder(&self, unit: &Unit) -> Job {
+        let root = self.repository(&unit.real);
+        if unit.is_chart() {
+            Chart::read(&root, &unit.real).job("release-name", self.side.namespace)
+        } else {
+            build::kustomize::job(&root, &unit.real, &Value::Null, &[])
+        }
+    }
+
+    fn build_folder(&mut self, unit: Unit, job: Job) -> Result<Named, CliError> {
+        let (target, at) = (Target::Folder(unit.inner.clone()), unit.path.display().to_string());
+        let line = exclusions::line_of_path(self.top(&unit.real), &unit.real);
+        let outcome = self.builds.run(&target, &at, job, line);
+        let mut tree = match &outcome.built {
+            Some(built) => self.built(&target, built, [&unit.path, &unit.real])?,
+            None => Tree::default(),
+        };
+        if unit.is_stray {
+            tree.mark_stray();
+        }
+        match (outcome.failure, outcome.unbuilt) {
+            // A build that the change breaks is no old mistake.
+            (Some(Failure::Rejected(why)), _) if unit.is_stray && tree.documents.is_empty() => {
+                self.builds.attempts.all.remove(&target);
+                tree.stray_errors.push((at, why));
+            }
+            (_, Some(unbuilt)) => {
+                let kind = if unit.is_chart() { "chart" } else { "kustomization" };
+                let mut opaque = Opaque::unread(&at, format!("this {kind}, which cannot be built,"));
+                opaque.content = serde_json::json!(self.side.variables);
+                opaque.unbuilt.push(unbuilt);
+                tree.opaque.insert(format!("folder {}", unit.inner.display()), opaque);
+            }
+            (_, None) => {}
+        }
+        Ok(Named { real: unit.marker, target: Some(target), tree })
+    }
+
+    /// The objects of a build. The folder is given as messages show it, and without links.
     pub(super) fn built(
         &mut self,
         target: &Target,
-        built: Built,
+        built: &Built,
         [shown, real]: [&Path; 2],
-    ) -> Result<BTreeMap<PathBuf, Tree>, CliError> {
-        walk::check_size(self.applied.documents.len() + built.len())?;
-        let mut parts: BTreeMap<PathBuf, Tree> = BTreeMap::new();
-        for (file, value) in built {
-            let file = paths::normalise(&file);
+    ) -> Result<Tree, CliError> {
+        walk::check_size(self.applied.documents.len() + built.objects.len())?;
+        let mut tree = Tree::default();
+        for (file, value) in &built.objects {
+            let file = paths::normalise(file);
             let at = paths::normalise(&shown.join(&file)).display().to_string();
             let mut part = Tree::default();
-            part.add(vec![(at, Ok(value))], "", true);
-            let path = paths::normalise(&real.join(&file));
-            let is_ignored = self.walk.is_ignored(&path)?;
+            part.add(vec![(at, Ok(value.clone()))], "", true);
+            let is_ignored = self.walk.is_ignored(&paths::normalise(&real.join(&file)))?;
             for object in part.all_mut() {
                 object.build = Some((target.clone(), file.clone()));
                 object.hidden = is_ignored.then_some(walk::IGNORED);
             }
-            parts.entry(path).or_default().append(part);
+            tree.append(part);
         }
-        Ok(parts)
+        Ok(tree)
     }
 
     /// The folder whose files a build of `folder` may read. Without Git, it is the current folder or a named one.

@@ -8,7 +8,6 @@ mod sources;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     path::{Component, Path, PathBuf},
-    rc::Rc,
 };
 
 use serde_json::{Value, json};
@@ -17,26 +16,21 @@ use tidemill_cli_common::error::CliError;
 use self::sources::Yield;
 use super::{
     appliers::{self, Applier, OWN_REPOSITORY, Source, Tool},
-    builds::Builds,
+    builds::{Builds, Target},
     earlier::Earlier,
     finding::ObjectId,
     generators,
     tree::{Document, Opaque, Side, Tree, items},
     variables::{self, Substitution, Variables},
-    walk::{self, File, Hidden, Scope, Walk},
+    walk::{self, Listing, Reader, Walk},
 };
 
-/// The objects of a file that the user named, before any applier has edited them.
+/// The objects of a file, a kustomization or a chart that the user named, before any applier has edited them.
 struct Named {
+    /// The file, or the one that marks the folder.
     real: PathBuf,
-    scope: Rc<Scope>,
+    target: Option<Target>,
     tree: Tree,
-}
-
-impl Named {
-    fn is_hidden(&self) -> bool {
-        self.scope.hides(&self.real)
-    }
 }
 
 struct Follower<'a, 'b> {
@@ -48,6 +42,8 @@ struct Follower<'a, 'b> {
     /// The folders that may be the root of the repository, the most likely first.
     roots: Vec<PathBuf>,
     named: Vec<Named>,
+    /// The inputs of the kustomizations and charts among them.
+    included: BTreeSet<PathBuf>,
     /// The objects of all appliers.
     applied: Tree,
     /// The files of all appliers.
@@ -70,11 +66,12 @@ pub(super) fn read(
     let starts: Vec<PathBuf> =
         side.paths.iter().flat_map(|list| crate::manifest::folders::split(list)).collect();
     let (mut named, mut objects) = (Vec::new(), 0);
-    for file in walk.list(&starts, Hidden::MayBeStray)?.into_iter().filter(|file| !file.is_jsonnet()) {
+    let Listing { files, units } = walk.list(&starts, Reader::User)?;
+    for file in files.into_iter().filter(|file| !file.is_jsonnet()) {
         let tree = walk.load(&file)?;
         objects += tree.documents.len() + tree.unreadable.len();
         walk::check_size(objects)?;
-        named.push(Named { real: file.real, scope: file.scope, tree });
+        named.push(Named { real: file.real, target: None, tree });
     }
     let mut follower = Follower {
         side,
@@ -83,18 +80,15 @@ pub(super) fn read(
         earlier,
         roots: repositories(side),
         named,
+        included: BTreeSet::new(),
         applied: Tree::default(),
         covered: BTreeSet::new(),
         seen: BTreeSet::new(),
         lagging: BTreeMap::new(),
         unknown: Vec::new(),
     };
-    follower.build_folders(&|_, named| {
-        !named.scope.edits.is_empty() && appliers_of(&named.tree).next().is_some()
-    })?;
+    follower.build_folders(units)?;
     follower.follow_all()?;
-    follower.build_folders(&|follower, named| !follower.covered.contains(&named.real))?;
-    follower.refuse_unbuilt()?;
     Ok(follower.finish())
 }
 
@@ -125,18 +119,29 @@ impl Follower<'_, '_> {
         let mut inner = BTreeSet::new();
         for (own, document) in &mut found {
             Substitution { variables: self.side.variables, is_complete: true }.apply(document);
-            let Some(applier) = Applier::of(document) else { continue };
+            let document = self.with_chart(document);
+            let Some(applier) = Applier::of(&document) else { continue };
             for source in applier.sources() {
                 let Some(folder) = self.folder(applier, &source) else { continue };
-                let files = self.files(&source, &folder)?;
-                inner.extend(files.into_iter().map(|file| file.real).filter(|file| *file != *own));
+                inner.extend(self.listing(&source, &folder)?.paths().filter(|file| **file != *own).cloned());
             }
         }
-        found.sort_by_key(|(file, _)| inner.contains(file));
-        for (file, document) in found {
-            let mut pending = VecDeque::from_iter((!self.covered.contains(&file)).then_some(document));
-            while let Some(document) = pending.pop_front() {
-                pending.extend(self.follow(&document)?);
+        let (later, first): (Vec<_>, Vec<_>) = found.into_iter().partition(|(file, _)| inner.contains(file));
+        for round in [first, later] {
+            // Any Kustomization can apply the chart or the values of a HelmRelease, so those come last.
+            let mut releases = VecDeque::new();
+            for (file, document) in round {
+                let mut pending = VecDeque::from_iter((!self.covered.contains(&file)).then_some(document));
+                while let Some(document) = pending.pop_front() {
+                    if document.value["kind"] == "HelmRelease" {
+                        releases.push_back(document);
+                    } else {
+                        pending.extend(self.follow(&document)?);
+                    }
+                }
+            }
+            while let Some(document) = releases.pop_front() {
+                releases.extend(self.follow(&document)?);
             }
         }
         for document in self.earlier.into_iter().flat_map(|earlier| &earlier.orphaning) {
@@ -156,13 +161,32 @@ impl Follower<'_, '_> {
             return None;
         }
         let mut folders = self.roots.iter().map(|root| root.join(path).components().collect::<PathBuf>());
-        folders.find(|folder| folder.is_dir())
+        folders.find(|folder| folder.is_dir() || (applier.tool == Tool::Helm && folder.is_file()))
     }
 
-    fn files(&mut self, source: &Source<'_>, folder: &Path) -> Result<Vec<File>, CliError> {
-        let mut files = self.walk.list(&[folder.to_owned()], Hidden::Applied)?;
-        files.retain(|file| source.selects(file, folder));
-        Ok(files)
+    fn listing(&mut self, source: &Source<'_>, folder: &Path) -> Result<Listing, CliError> {
+        let reader = if source.tool == Tool::Flux { Reader::Flux } else { Reader::Flat };
+        let mut listing = self.walk.list(&[folder.to_owned()], reader)?;
+        listing.files.retain(|file| source.selects(file, folder));
+        // A Kustomization of Flux renders no charts.
+        listing.units.retain(|unit| source.tool != Tool::Flux || !unit.is_chart());
+        Ok(listing)
+    }
+
+    /// A copy of an applier. A HelmRelease gets the spec of the HelmChart that it refers to, as if that were its own.
+    fn with_chart(&self, document: &Document) -> Document {
+        let mut copy = document.clone();
+        let reference = &document.value["spec"]["chartRef"];
+        if reference["kind"] == "HelmChart"
+            && let Some(chart) = self.find(reference, &document.id())
+        {
+            let mut spec = chart.value["spec"].clone();
+            if let Some(source) = spec.get_mut("sourceRef").and_then(Value::as_object_mut) {
+                source.insert("namespace".to_owned(), chart.value["metadata"]["namespace"].clone());
+            }
+            copy.value["spec"]["chart"] = json!({"spec": spec});
+        }
+        copy
     }
 
     /// Adds the objects of an applier, and returns the appliers among them.
@@ -170,7 +194,7 @@ impl Follower<'_, '_> {
         let id = document.id();
         let lagging = self.earlier.and_then(|earlier| earlier.applier(&id));
         let is_outdated = lagging.is_some_and(|old| old.value != document.value);
-        let document = lagging.unwrap_or(document);
+        let document = &self.with_chart(lagging.unwrap_or(document));
         let Some(applier) = Applier::of(document) else { return Ok(Vec::new()) };
         if !self.seen.insert(id.clone()) {
             return Ok(Vec::new());
@@ -186,19 +210,16 @@ impl Follower<'_, '_> {
         let mut sources = Opaque::unread(&document.at, format!("a source of the variables of {id}"));
         (sources.matters, sources.hides_objects, sources.applier) = (uses_variables, false, Some(id.clone()));
         self.unknown.push((format!("variables of {id}"), sources, unread));
-        let files: Vec<&Path> = self.named.iter().map(|named| named.real.as_path()).collect();
-        tree.related.extend(generators::applications(document, &self.roots, &files));
+        let files = self.named.iter().map(|named| &named.real).chain(&self.included);
+        tree.related.extend(generators::applications(document, &self.roots, files));
         for object in tree.all_mut() {
             (object.applier, object.is_replaced) = (Some(id.clone()), applier.replaces());
             if let Some(namespace) = applier.spec()["destination"]["namespace"].as_str() {
                 object.set_default_namespace(namespace);
             }
         }
-        let is_broken = found.is_rejected
-            || found.is_remote
-            || !found.unbuilt.is_empty()
-            || !tree.unreadable.is_empty()
-            || self.walk.extra.unreadable.len() > errors;
+        let is_broken =
+            found.is_incomplete || !tree.unreadable.is_empty() || self.walk.extra.unreadable.len() > errors;
         match self.earlier {
             // What does not build applies nothing, and what the plan cannot build has a finding if it changes.
             Some(earlier) if is_broken => {
@@ -210,7 +231,7 @@ impl Follower<'_, '_> {
                 earlier.keep(&id, &mut tree);
             }
             Some(_) => {}
-            None => self.note_unknown(document, applier, &found, &tree),
+            None => self.note_unknown(document, applier, found, &tree),
         }
         let inner = appliers_of(&tree).cloned().collect();
         self.applied.append(tree);
@@ -218,31 +239,33 @@ impl Follower<'_, '_> {
     }
 
     /// Notes what the plan cannot evaluate of an applier whose visible objects are `tree`.
-    fn note_unknown(&mut self, document: &Document, applier: Applier<'_>, found: &Yield, tree: &Tree) {
+    fn note_unknown(&mut self, document: &Document, applier: Applier<'_>, found: Yield, tree: &Tree) {
         let (id, spec) = (document.id(), applier.spec());
-        let hides_objects = found.is_remote || !found.unbuilt.is_empty();
+        let hides_objects = found.remote.is_some() || !found.unbuilt.is_empty();
         let (what, content) = if hides_objects {
-            let why = if found.is_remote { "are in no local folder" } else { "need a build" };
-            (format!("{id}, whose manifests {why},"), json!([appliers::essence(spec), found.unbuilt]))
+            let why = if found.remote.is_some() { "are in no local folder" } else { "cannot be built" };
+            (format!("{id}, whose manifests {why},"), appliers::essence(spec))
         } else {
             (format!("the source, the destination or a build option of {id}"), applier.unfollowed_fields())
         };
         let mut references = vec![applier.source_ref().clone()];
+        let mut content = vec![content, found.overrides.into()];
         if !found.unbuilt.is_empty() {
             references.extend_from_slice(items(&spec["valuesFrom"]));
-        }
-        if found.has_unbuilt_variables && hides_objects {
             references.extend_from_slice(items(&spec["postBuild"]["substituteFrom"]));
+            content.push(json!(self.side.variables));
         }
-        let content = json!([content, found.overrides]);
-        let matters = hides_objects || !tree.is_empty() || appliers_of(tree).next().is_some();
-        let at = document.at.clone();
-        let opaque = Opaque { at, what, content, matters, hides_objects, applier: Some(id.clone()) };
+        let opaque = Opaque {
+            at: document.at.clone(),
+            what,
+            content: content.into(),
+            matters: hides_objects || !tree.is_empty() || appliers_of(tree).next().is_some(),
+            hides_objects,
+            applier: Some(id.clone()),
+            unbuilt: found.unbuilt,
+            line: found.remote,
+        };
         self.unknown.push((id.to_string(), opaque, references));
-        let mut jsonnet = Opaque::unread(&document.at, format!("the Jsonnet of {id}"));
-        (jsonnet.content, jsonnet.matters) = (json!(found.jsonnet), !found.jsonnet.is_empty());
-        jsonnet.applier = Some(id.clone());
-        self.unknown.push((format!("Jsonnet of {id}"), jsonnet, Vec::new()));
     }
 
     /// The object that a reference with a kind and a name leads to from an applier.
@@ -261,10 +284,7 @@ impl Follower<'_, '_> {
                 return Some(old);
             }
         }
-        let trees = [&self.applied]
-            .into_iter()
-            .chain(self.named.iter().map(|named| &named.tree))
-            .chain([&self.walk.extra]);
+        let trees = [&self.applied].into_iter().chain(self.named.iter().map(|named| &named.tree));
         trees.flat_map(|tree| &tree.related).find(is_meant)
     }
 
@@ -313,12 +333,19 @@ impl Follower<'_, '_> {
             tree.opaque.insert(key, opaque);
         }
         let substitution = Substitution { variables: self.side.variables, is_complete: true };
-        for Named { tree: mut part, .. } in
-            self.named.into_iter().filter(|named| !self.covered.contains(&named.real))
-        {
+        let applied: BTreeSet<ObjectId> = self.applied.all_mut().map(|object| object.id()).collect();
+        for Named { real, target, tree: mut part } in self.named {
+            if self.covered.contains(&real) {
+                if let Some(target) = target {
+                    self.builds.attempts.all.remove(&target);
+                }
+                continue;
+            }
             for document in part.all_mut() {
                 substitution.apply(document);
             }
+            // An overlay that nothing here applies may be another cluster's version of the same objects.
+            part.retain(&|object| target.is_none() || !applied.contains(&object.id()));
             tree.append(part);
         }
         // Of two appliers that apply the same object alike, the inner one comes last and owns it.

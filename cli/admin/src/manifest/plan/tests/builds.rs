@@ -19,7 +19,7 @@ use super::{
 };
 use crate::manifest::plan::{
     build::Programs,
-    compare_states,
+    compare_states, exclusions,
     finding::{
         Effect::{self, *},
         Findings,
@@ -108,13 +108,16 @@ fn the_side_on_which_a_build_fails_decides() {
     let scene = |base: &str, new: &str| Scene::patched(base, new).with("kustomize", PRINTS_PATCH);
     scene(&short, &long).check(&[]);
     let error = scene(&long, &broken).plan().unwrap_err();
-    assert!(error.why.contains("no match for the patch"), "{error:?}");
+    assert!(
+        error.why.contains("no match for the patch") && error.what.ends_with("shop/patch.yaml"),
+        "{error:?}"
+    );
     scene(&broken, &long).check(&[UnknownDeletion, Created]);
     scene(&broken, &broken).check(&[]);
-    let findings = scene(&broken, &broken.replace("7d", "1d")).check(&[UnknownDeletion, NotChecked]);
-    assert!(find(&findings, NotChecked).message.contains("no match for the patch"));
-    let findings = Scene::patched(&long, &short).check(&[UnknownDeletion, NotChecked]);
-    assert!(find(&findings, NotChecked).message.contains("neither kustomize nor kubectl"));
+    let findings = scene(&broken, &broken.replace("7d", "1d")).check(&[UnknownDeletion]);
+    assert!(find(&findings, UnknownDeletion).message.contains("no match for the patch"));
+    let findings = Scene::patched(&long, &short).check(&[UnknownDeletion]);
+    assert!(find(&findings, UnknownDeletion).message.contains("neither kustomize nor kubectl"));
 }
 
 #[test]
@@ -129,11 +132,11 @@ fn a_change_is_said_once_with_the_file_that_makes_it() {
 fn a_program_has_limits() {
     let mut scene = Scene::patched(&orders("", "90d"), &orders("", "1d")).with("kustomize", "exec yes");
     scene.programs.max_output_bytes = 1_000;
-    assert!(find(&scene.plan().unwrap(), NotChecked).message.contains("larger than 1000 bytes"));
+    assert!(find(&scene.plan().unwrap(), UnknownDeletion).message.contains("larger than 1000 bytes"));
     let mut scene = scene.with("kustomize", "exec tail -f kustomization.yaml");
     scene.programs.timeout = Duration::ZERO;
     // The version is not asked for after a timeout, so this does not depend on the machine's speed.
-    assert!(find(&scene.plan().unwrap(), NotChecked).message.contains("did not finish"));
+    assert!(find(&scene.plan().unwrap(), UnknownDeletion).message.contains("did not finish"));
 }
 
 #[test]
@@ -145,7 +148,10 @@ fn a_program_sees_only_the_inputs_and_equal_ones_only_once() {
     let script = "{ find .. -type f | sort; cat kustomization.yaml; echo; env; } >&3; cat patch.yaml";
     let scene = Scene::new(&both, &[], &[]).with("kustomize", script);
     scene.check(&[]);
-    let log = scene.log();
+    // The folder is built as it is, and with the edits of Flux.
+    let runs = scene.log();
+    assert_eq!(runs.matches("--load-restrictor").count(), 2, "{runs}");
+    let log = runs.rsplit("--load-restrictor").next().unwrap();
     let files: Vec<_> = log
         .lines()
         .filter(|line| line.starts_with("../"))
@@ -169,8 +175,13 @@ fn no_program_runs_on_inputs_that_could_leave_the_repository() {
         ("secretGenerator: [{name: a, envs: [../.git/config]}]", "outside the repository"),
         ("configMapGenerator: [{name: a, Files: [../../outside]}]", "does not know"),
         ("replacements: [{Path: ../../outside}]", "does not know"),
-        ("Components: [other]", "does not know"),
-        ("generators: [plugin.yaml]", "needs a plugin"),
+        ("Components: [other]", "unknown field"),
+        ("generators: ['{apiVersion: a/v1, kind: A}']", "needs a plugin"),
+        (
+            "transformers: ['{apiVersion: builtin, kind: PatchTransformer, Path: link}']",
+            "outside the repository",
+        ),
+        ("generators: ['{apiVersion: builtin, kind: HelmChartInflationGenerator}']", "can download"),
         ("helmCharts: [{name: a}]", "can download"),
     ] {
         let own = format!("resources: [orders.yaml]\nnamePrefix: a-\n{fields}\n");
@@ -180,8 +191,8 @@ fn no_program_runs_on_inputs_that_could_leave_the_repository() {
         for side in ["base", "new"] {
             symlink("../../outside", scene.dir.path().join(side).join("shop/link")).unwrap();
         }
-        let findings = scene.check(&[UnknownDeletion, NotChecked]);
-        assert!(find(&findings, NotChecked).message.contains(cause), "{}", report::text(&findings));
+        let findings = scene.check(&[UnknownDeletion]);
+        assert!(find(&findings, UnknownDeletion).message.contains(cause), "{}", report::text(&findings));
         assert_eq!(scene.log(), "", "{fields}");
     }
 }
@@ -212,19 +223,44 @@ fn helm_gets_no_schema_and_no_chart_that_needs_more_than_its_files() {
         ("helm: {fileParameters: [{name: a, path: b}]}", ("a", "")),
     ] {
         let scene = scene(source, file);
-        scene.check(&[UnknownDeletion, NotChecked]);
-        assert_eq!(scene.log(), "", "{source} {file:?}");
+        scene.check(&[UnknownDeletion]);
+        assert!(!scene.log().contains("-- shop "), "{source} {file:?}");
     }
 }
 
 #[test]
-fn another_application_is_not_built() {
+fn the_list_of_the_base_excludes_an_application_that_does_not_build() {
     let deployment = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\n";
-    let both = [("flux.yaml", &*shop("")), (KUSTOMIZATION, PATCHED), (FILE, deployment)];
-    let scene = Scene::new(&both, &[("shop/patch.yaml", deployment)], &[("shop/patch.yaml", "spec: {}")]);
-    let scene = scene.with("kustomize", "exit 1");
-    scene.check(&[]);
-    assert_eq!(scene.log(), "");
+    let flux = shop("");
+    let both = [
+        ("flux.yaml", &*flux),
+        (KUSTOMIZATION, PATCHED),
+        (FILE, deployment),
+        ("shop/patch.yaml", deployment),
+    ];
+    let scene =
+        |base: Files<'_>, new: Files<'_>| Scene::new(&both, base, new).with("kustomize", PRINTS_PATCH);
+    let broken = ("shop/patch.yaml", "broken");
+    scene(&[broken], &[broken]).check(&[]);
+    let findings = scene(&[], &[broken, (exclusions::FILE, "/shop")]).check(&[UnknownDeletion]);
+    assert!(find(&findings, UnknownDeletion).message.contains("add the line `/shop` to"));
+    for list in ["/shop", "# Web team\r\n./shop/ \r\n", "sh*"] {
+        scene(&[(exclusions::FILE, list)], &[broken]).check(&[]);
+    }
+    scene(&[(exclusions::FILE, "/sho")], &[broken]).check(&[UnknownDeletion]);
+    // The list cannot hide what the base's build shows.
+    let (topic, remote) = (orders("", "7d"), format!("{PATCHED}components: ['https://example.com/a']"));
+    let listed = [(exclusions::FILE, "/shop"), ("shop/patch.yaml", &*topic)];
+    scene(&listed, &[(KUSTOMIZATION, &remote)]).check(&[UnknownDeletion]);
+    assert!(scene(&listed, &[broken]).plan().is_err());
+}
+
+#[test]
+fn the_list_names_the_applier_of_another_repository() {
+    let (remote, list) = (shop("").replace("./shop", "./web"), "Kustomization/flux-system/shop");
+    let findings = Scene::new(&[], &[("a.yaml", &remote)], &[]).check(&[UnknownDeletion]);
+    assert!(find(&findings, UnknownDeletion).message.contains(&format!("`{list}`")));
+    Scene::new(&[], &[("a.yaml", &remote), (exclusions::FILE, list)], &[]).check(&[]);
 }
 
 #[test]
@@ -261,9 +297,4 @@ fn without_a_build_every_input_that_can_change_an_object_is_compared() {
         let findings = Scene::new(&both, &[], &[(input, &short)]).plan().unwrap();
         assert_eq!(effects(&findings).first(), Some(&UnknownDeletion), "{file:?}");
     }
-    // Patches alone cannot carry a value from another object to a Topic.
-    let patched = own("patches: [{patch: '{}', target: {kind: Topic}}]");
-    let both = [("a.yaml", flux.as_str()), (KUSTOMIZATION, &patched)];
-    Scene::new(&both, &[("shop/a.yaml", &values("90d"))], &[("shop/a.yaml", &values("1d"))])
-        .check(&[NotChecked]);
 }

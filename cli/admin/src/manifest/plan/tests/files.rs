@@ -57,29 +57,14 @@ fn a_repository_is_read_as_people_save_it() {
 }
 
 #[test]
-fn a_kustomization_selects_the_files_and_their_namespace() {
-    let dir = tempfile::tempdir().unwrap();
-    let root = dir.path();
-    write(root, "base/a.yaml", topic("a"));
-    write(root, "base/unlisted.yaml", topic("unlisted"));
-    write(root, "base/kustomization.yaml", "namespace: inner\nresources: [a.yaml]\n");
-    write(root, "prod/kustomization.yaml", "namespace: outer\nresources: [../base]\npatches: []\n");
-    assert_eq!(read(&root.join("base")).unwrap(), ["inner/a"]);
-    assert_eq!(read(&root.join("prod/kustomization.yaml")).unwrap(), ["outer/a"]);
-}
-
-#[test]
-fn objects_that_need_a_build_are_refused() {
-    for (file, text, command) in [
-        ("kustomization.yaml", "resources: [a.yaml]\nnamePrefix: x-\n", "kubectl kustomize"),
-        ("Chart.yaml", "name: app\n", "helm template"),
-    ] {
+fn the_files_of_a_kustomization_or_a_chart_are_not_read_without_its_program() {
+    for (file, text) in [("kustomization.yaml", "resources: [a.yaml]\n"), ("Chart.yaml", "name: app\n")] {
         let dir = tempfile::tempdir().unwrap();
         write(dir.path(), file, text);
-        write(dir.path(), "a.yaml", "apiVersion: v1\nkind: Service\n");
-        assert!(read(dir.path()).unwrap().is_empty());
         write(dir.path(), "a.yaml", topic("a"));
-        assert!(read(dir.path()).unwrap_err().help.unwrap().contains(command));
+        let tree = Tree::read(&[dir.path().to_owned()]).unwrap();
+        assert!(tree.is_empty());
+        assert_eq!(effects(&compare(Tree::default(), tree, "default", None)), [Effect::UnknownDeletion]);
     }
 }
 

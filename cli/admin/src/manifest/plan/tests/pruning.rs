@@ -83,8 +83,8 @@ fn an_object_that_is_no_longer_applied_is_deleted() {
     for annotation in ["argocd.argoproj.io/hook: PreSync", local] {
         check(&[], &[(FILE, &annotated(annotation))], &[TopicDeleted]);
     }
-    let (file, listed) = ("shop/kustomization.yaml", "resources: [orders.yaml]\n");
-    check(&[(file, listed)], &[(file, &format!("{listed}commonAnnotations: {{{local}}}"))], &[TopicDeleted]);
+    let marking = shop("commonMetadata: {annotations: {helm.sh/hook: pre-install}}");
+    check(&[("flux.yaml", &shop(""))], &[("flux.yaml", &marking)], &[TopicDeleted]);
     check(&[], &[(".sourceignore", "shop/")], &[TopicDeleted]);
     check(&[], &[(".sourceignore", "*.md")], &[]);
 }
@@ -184,34 +184,37 @@ fn a_user_needs_its_service_account() {
 }
 
 #[test]
-fn the_patches_of_flux_apply() {
-    let shorter = "- {op: replace, path: /spec/retention/time, value: 1d}";
-    for (target, patch, expected) in [
-        ("{kind: Topic, name: '(ord|pay).*'}", shorter, vec![RecordsDeleted]),
-        ("{name: '[a-o]r?ders|x'}", shorter, vec![RecordsDeleted]),
-        ("{name: 'order'}", shorter, vec![]),
-        ("{kind: Topic}", "- {op: replace, path: /spec/partitions, value: 64}", vec![KeysMove]),
-        ("{kind: Deployment}", shorter, vec![]),
-        ("{labelSelector: 'tier in (a, b)'}", shorter, vec![]),
-        ("{labelSelector: '!tier'}", "{spec: {retention: {time: 1d}}}", vec![RecordsDeleted]),
-        ("null", "{$patch: delete, kind: Topic, metadata: {name: orders}}", vec![TopicDeleted]),
-    ] {
-        let patched = shop(&format!("patches: [{{target: {target}, patch: '{patch}'}}]"));
-        check(&[("flux.yaml", &shop(""))], &[("flux.yaml", &patched)], &expected);
+fn patches_and_affixes_need_kustomize() {
+    for edit in ["patches: [{target: {kind: Deployment}, patch: '{}'}]", "namePrefix: a-"] {
+        let edited = shop(edit);
+        let files = [("flux.yaml", edited.as_str())];
+        check(&files, &files, &[]);
+        check(&files, &[files[0], (FILE, &orders("", "8d"))], &[UnknownDeletion]);
     }
 }
 
 #[test]
-fn a_kustomization_may_patch_other_kinds() {
-    let patching = |kind: &str| {
-        format!(
-            "resources: [shop, ns.yaml]\npatches: [{{target: {{kind: {kind}}}, patch: '$patch: delete'}}]"
-        )
-    };
-    let (file, namespace) = ("kustomization.yaml", ("ns.yaml", NAMESPACE));
-    let base = [(file, "resources: [shop, ns.yaml]"), namespace];
-    check(&base, &[(file, &patching("Deployment")), namespace], &[]);
-    check(&base, &[(file, &patching("Namespace")), namespace], &[TopicDeleted]);
+fn a_namespace_may_hold_the_objects_of_what_is_not_built() {
+    let unbuilt = ("shop/kustomization.yaml", "resources: [orders.yaml]");
+    check(&[unbuilt, ("ns.yaml", NAMESPACE)], &[unbuilt], &[UnknownDeletion]);
+}
+
+#[test]
+fn only_a_chart_from_a_registry_is_taken_to_have_no_objects() {
+    for (chart, expected) in [
+        ("chart: {spec: {chart: web, sourceRef: {kind: HelmRepository, name: a}}}", &[][..]),
+        ("chartRef: {kind: OCIRepository, name: a}", &[]),
+        ("chart: {spec: {chart: web, sourceRef: {kind: GitRepository, name: a}}}", &[UnknownDeletion]),
+        ("chartRef: {kind: HelmChart, name: a}", &[UnknownDeletion]),
+    ] {
+        let release = |days: u32| {
+            format!(
+                "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {{name: web}}\n\
+                 spec: {{{chart}, values: {{days: {days}}}}}\n"
+            )
+        };
+        check(&[("web.yaml", &release(90))], &[("web.yaml", &release(1))], expected);
+    }
 }
 
 #[test]
@@ -337,7 +340,7 @@ fn a_mistake_in_a_hidden_folder_fails_only_if_something_applies_it_or_the_change
         (".bak/orders.yaml", copy.as_str()),
         (".templates/topic.yaml", &template),
         (".templates/topic.yaml", &unparsable),
-        (".old/kustomization.yaml", "resources: [missing.yaml]"),
+        (".old/kustomization.yaml", "resources: ["),
     ] {
         check(&[file], &[file], &[Advice]);
     }

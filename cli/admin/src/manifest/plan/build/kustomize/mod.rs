@@ -3,21 +3,23 @@
 //! kustomize gets each kustomization as the plan has understood it, with every reference rewritten to a file of the copy.
 //! Its own parser ignores the case of fields, so an unknown field at any level with references prevents the build.
 
+mod builtins;
+
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
 };
 
 use serde_json::{Map, Value, json};
+use tidemill_types::text::decode;
 
 use super::{Built, Inputs, Job, program::Program};
 use crate::manifest::{
     documents,
     folders::KUSTOMIZATIONS,
     plan::{
-        kustomize::{Kustomization, file_in, is_remote, keyed_file},
         paths,
-        tree::items,
+        tree::{items, mentions_our_api},
     },
 };
 
@@ -47,6 +49,22 @@ const SELF_CONTAINED: [&str; 16] = [
 const OF_PATCHES: [&str; 6] = ["options", "patch", "source", "sourceValue", "target", "targets"];
 /// The fields of a generator, other than its files.
 const OF_GENERATORS: [&str; 6] = ["behavior", "literals", "name", "namespace", "options", "type"];
+
+/// The kustomization file of a folder.
+pub(in crate::manifest::plan) fn file_in(folder: &Path) -> Option<PathBuf> {
+    KUSTOMIZATIONS.iter().map(|name| folder.join(name)).find(|path| path.is_file())
+}
+
+/// The folder of `path`, if that is a kustomization file.
+pub(in crate::manifest::plan) fn folder_of(path: &Path) -> Option<PathBuf> {
+    let is_kustomization = KUSTOMIZATIONS.iter().any(|name| path.ends_with(name)) && path.is_file();
+    let folder = path.parent().filter(|_| is_kustomization)?;
+    Some(if folder.as_os_str().is_empty() { PathBuf::from(".") } else { folder.to_owned() })
+}
+
+fn is_remote(resource: &str) -> bool {
+    resource.contains("://") || ["git@", "github.com/"].iter().any(|start| resource.starts_with(start))
+}
 
 /// `options` is the spec of a Flux Kustomization, or the `kustomize` options of Argo CD. `resources` are those of the
 /// kustomization that Flux generates if the folder has none.
@@ -112,16 +130,32 @@ impl Lister {
     fn read(&mut self, folder: &Path) -> Option<(PathBuf, Map<String, Value>)> {
         self.visited.insert(folder.to_owned());
         let file = file_in(folder)?;
-        let content = self.inputs.resolve(&file).and_then(|real| self.inputs.add_file(&real, &file))?;
-        let fields = match documents::split("", &String::from_utf8_lossy(&content)).into_iter().next() {
-            Some((_, Ok(Value::Object(fields)))) => fields,
-            None => Map::new(),
-            Some(_) => {
-                self.inputs.forbid(format!("{} cannot be parsed", self.inputs.shown(&file)));
-                Map::new()
-            }
+        let fields = match self.documents(&file)?.into_iter().next() {
+            Some(Value::Object(fields)) => fields,
+            _ => Map::new(),
         };
         Some((file, fields))
+    }
+
+    /// Adds a file that the plan has to understand, and returns its objects.
+    fn documents(&mut self, file: &Path) -> Option<Vec<Value>> {
+        let content = self.inputs.resolve(file).and_then(|real| self.inputs.add_file(&real, file))?;
+        Some(self.parse(&self.inputs.shown(file), &content))
+    }
+
+    fn parse(&mut self, name: &str, content: &[u8]) -> Vec<Value> {
+        let parsed = decode(content).map_err(|error| format!("{name}: {error}")).and_then(|text| {
+            let found = documents::split(name, &text).into_iter();
+            found
+                .map(|(at, object)| object.map_err(|why| format!("{at}: {why}")))
+                .collect::<Result<Vec<Value>, String>>()
+        });
+        parsed.unwrap_or_else(|why| {
+            self.inputs.mistake.get_or_insert(why);
+            // The original is replaced in the copy, and must still be compared.
+            self.inputs.generate(content);
+            Vec::new()
+        })
     }
 
     fn add(&mut self, folder: &Path, file: PathBuf, mut fields: Map<String, Value>) {
@@ -130,12 +164,11 @@ impl Lister {
             if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
                 continue;
             }
-            self.inputs.is_entangled |= field == "vars" || field == "replacements";
             match field.as_str() {
-                "resources" | "bases" | "crds" | "configurations" => {
+                "resources" | "bases" | "components" | "crds" | "configurations" => {
                     each(value).for_each(|entry| self.refer(folder, entry));
                 }
-                "components" => each(value).for_each(|entry| self.component(folder, entry)),
+                "generators" | "transformers" | "validators" => self.builtins(folder, value, &at),
                 "patchesStrategicMerge" => each(value).for_each(|entry| self.partial_object(folder, entry)),
                 "patches" | "patchesJson6902" | "replacements" | "openapi" => {
                     each(value).for_each(|entry| self.with_path(folder, entry, &at));
@@ -144,16 +177,16 @@ impl Lister {
                     each(value).for_each(|entry| self.generator(folder, entry, &at));
                 }
                 known if SELF_CONTAINED.contains(&known) => {}
+                "helmCharts" if items(value).iter().all(|chart| self.is_published(folder, chart)) => {
+                    *value = json!([])
+                }
+                "helmCharts" | "helmGlobals" | "helmChartInflationGenerator" => {
+                    self.give_up(folder, value, format!("{at} has the field {field:?}, which can download"));
+                }
                 other => {
-                    let why = match other {
-                        "generators" | "transformers" | "validators" => "which needs a plugin",
-                        "helmCharts" | "helmGlobals" | "helmChartInflationGenerator" => "which can download",
-                        _ => "which the plan does not know",
-                    };
-                    self.inputs.forbid(format!("{at} has the field {other:?}, {why}"));
-                    self.inputs.is_entangled = true;
-                    self.inputs.add_all(folder, folder);
-                    self.anything_named(folder, value);
+                    let why = format!("{at} has the unknown field {other:?}");
+                    self.inputs.mistake.get_or_insert_with(|| why.clone());
+                    self.give_up(folder, value, why);
                 }
             }
         }
@@ -192,26 +225,25 @@ impl Lister {
         }
     }
 
-    /// The fallback reader does not see that a component edits the objects around it.
-    fn component(&mut self, folder: &Path, entry: &mut Value) {
-        let known: BTreeSet<PathBuf> = self.inputs.files.keys().cloned().collect();
-        self.refer(folder, entry);
-        let path = folder.join(entry.as_str().unwrap_or_default());
-        let may_edit_ours = self.inputs.resolve(&path).is_some_and(|real| {
-            !Kustomization::read(&real)
-                .is_ok_and(|read| read.is_some_and(|read| read.transformers.is_empty()))
-        });
-        if may_edit_ours {
-            let added = self.inputs.files.keys().filter(|path| !known.contains(*path));
-            self.inputs.compared.extend(added.cloned());
-        }
+    /// Whether a chart comes from a registry and gets no Tidemill objects as values, so that it is taken to have none.
+    fn is_published(&mut self, folder: &Path, chart: &Value) -> bool {
+        let files = items(&chart["additionalValuesFiles"]).iter().chain([&chart["valuesFile"]]);
+        // kustomize prefers a copy in this folder.
+        chart["repo"].is_string()
+            && !folder.join("charts").exists()
+            && !mentions_our_api(&chart.to_string())
+            && files.filter_map(Value::as_str).all(|name| {
+                let real = self.inputs.resolve(&folder.join(name));
+                let content = real.and_then(|real| self.inputs.add_file(&real, &real));
+                content.is_some_and(|content| decode(&content).is_ok_and(|text| !mentions_our_api(&text)))
+            })
     }
 
     /// kustomize takes such a patch for a path if it cannot parse it, so an inline one gets a file.
     fn partial_object(&mut self, folder: &Path, entry: &mut Value) {
         match entry.as_str() {
             Some(inline) if inline.contains('\n') || inline.starts_with('{') => {
-                *entry = paths::reference(folder, &self.inputs.generate(inline)).into();
+                *entry = paths::reference(folder, &self.inputs.generate(inline.as_bytes())).into();
             }
             _ => self.refer(folder, entry),
         }
@@ -241,7 +273,8 @@ impl Lister {
 
     fn keyed_file(&mut self, folder: &Path, entry: &mut Value) {
         let Some(text) = entry.as_str() else { return self.refer(folder, entry) };
-        let (key, path) = keyed_file(text);
+        // An entry is `KEY=PATH`, or a path whose last name is the key.
+        let (key, path) = text.split_once('=').unwrap_or((text.rsplit('/').next().unwrap_or(text), text));
         let mut path = Value::from(path);
         self.refer(folder, &mut path);
         *entry = format!("{key}={}", path.as_str().unwrap_or_default()).into();
@@ -251,10 +284,17 @@ impl Lister {
         self.inputs.forbid(format!("{at} has the field {field:?}, which the plan does not know"));
     }
 
+    /// Forbids the build, and adds whatever `value` might read.
+    fn give_up(&mut self, folder: &Path, value: &Value, why: String) {
+        self.inputs.forbid(why);
+        self.inputs.add_all(folder, folder);
+        self.anything_named(folder, value);
+    }
+
     /// Adds whatever a text in `value` names. These files are only compared.
     fn anything_named(&mut self, folder: &Path, value: &Value) {
         match value {
-            Value::String(name) if !name.is_empty() => {
+            Value::String(name) if !name.is_empty() && !name.starts_with('/') => {
                 if let Some(real) = self.inputs.resolve(&folder.join(name)) {
                     self.inputs.add_all(&real, &real);
                 }
@@ -277,7 +317,7 @@ fn each(value: &mut Value) -> impl Iterator<Item = &mut Value> {
 
 /// The objects in kustomize's output, without the annotation that names their files.
 pub(super) fn objects(text: &str) -> Result<Built, String> {
-    let mut built = Vec::new();
+    let mut built = Built::default();
     for (_, object) in documents::split("", text) {
         let mut object = object?;
         let mut origin = Value::Null;
@@ -292,7 +332,7 @@ pub(super) fn objects(text: &str) -> Result<Built, String> {
             }
         }
         let file = origin["path"].as_str().or_else(|| origin["configuredIn"].as_str());
-        built.push((PathBuf::from(file.unwrap_or_default()), object));
+        built.objects.push((PathBuf::from(file.unwrap_or_default()), object));
     }
     Ok(built)
 }
