@@ -39,6 +39,7 @@ mod mirrors;
 mod moved_users;
 mod offload;
 mod placement;
+mod plan_builds;
 mod platforms;
 mod plugin;
 mod programs;

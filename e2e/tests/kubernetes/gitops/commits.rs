@@ -20,7 +20,7 @@ type Topics = BTreeMap<(String, String), u32>;
 
 #[test]
 #[ignore = "builds and runs Flux: cargo xtask e2e --gitops"]
-fn the_plan_predicts_the_losses_of_twenty_commits() -> Result<()> {
+fn the_plan_predicts_the_losses_of_ordinary_commits() -> Result<()> {
     // The controllers watch all namespaces.
     let _alone = Turn::alone()?;
     Operator::installed()?;

@@ -1,4 +1,4 @@
-//! A repository with a base, two patched overlays and a local chart, and twenty commits to it.
+//! A repository with a base, two patched overlays and a local chart, and a series of commits to it.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +30,7 @@ const PROD_PATCH: &str = "overlays/prod/orders.yaml";
 const FLUX_STAGING: &str = "clusters/staging.yaml";
 const FLUX_PROD: &str = "clusters/prod.yaml";
 const RELEASE: &str = "clusters/teams.yaml";
+const CHART: &str = "charts/teams/Chart.yaml";
 const VALUES: &str = "charts/teams/values.yaml";
 const HELPERS: &str = "charts/teams/templates/_helpers.tpl";
 
@@ -52,7 +53,7 @@ pub(super) fn first(ns: &str, bucket: &str) -> Files {
     let release = format!(
         "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {{name: teams, namespace: {ns}}}\n\
          spec:\n  interval: 1h\n  install: {{disableWait: true}}\n  upgrade: {{disableWait: true}}\n  \
-         chart: {{spec: {{chart: ./charts/teams, reconcileStrategy: Revision, sourceRef: {source}}}}}\n  values: {{days: 30}}\n"
+         chart: {{spec: {{chart: ./charts/teams, sourceRef: {source}}}}}\n  values: {{days: 30}}\n"
     );
     let template = topic("{{ include \"name\" . }}", "{{ $.Values.days }}d");
     let staging = "namePrefix: staging-\nresources: [../../base]\npatches:\n- target: {kind: Topic}\n  \
@@ -68,7 +69,7 @@ pub(super) fn first(ns: &str, bucket: &str) -> Files {
         (STAGING, staging.to_owned()),
         (PROD, "namePrefix: prod-\nresources: [../../base]\npatches: [{path: orders.yaml}]\n".to_owned()),
         (PROD_PATCH, topic("orders", "90d").replace("  partitions: 3\n", "")),
-        ("charts/teams/Chart.yaml", "apiVersion: v2\nname: teams\nversion: 1.0.0\n".to_owned()),
+        (CHART, "apiVersion: v2\nname: teams\nversion: 1.0.0\n".to_owned()),
         (VALUES, "days: 7\nteams: [search, mail]\n".to_owned()),
         (HELPERS, "{{- define \"name\" }}team-{{ . }}{{ end }}\n".to_owned()),
         (
@@ -82,7 +83,7 @@ pub(super) fn first(ns: &str, bucket: &str) -> Files {
     files.into_iter().map(|(path, text)| (path.to_owned(), text)).collect()
 }
 
-pub(super) fn commits() -> [Commit; 20] {
+pub(super) fn commits() -> [Commit; 21] {
     let commit = |subject, exit_code, edits| Commit { subject, exit_code, edits };
     let component = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:\n\
                      - target: {kind: Topic, name: '.*refunds'}\n  patch: '- {op: add, path: /spec/retention/time, value: 3d}'\n";
@@ -116,10 +117,27 @@ pub(super) fn commits() -> [Commit; 20] {
             2,
             vec![Replace(PROD_PATCH, "name: orders", "name: order")],
         ),
-        commit("Add a team to the chart", 0, vec![Replace(VALUES, "mail", "mail, maps")]),
-        commit("Lower a value that the HelmRelease replaces", 0, vec![Replace(VALUES, "days: 7", "days: 1")]),
+        commit(
+            "Add a team to the chart",
+            0,
+            vec![Replace(VALUES, "mail", "mail, maps"), Replace(CHART, "1.0.0", "1.1.0")],
+        ),
+        commit(
+            "Lower a value that the HelmRelease replaces",
+            0,
+            vec![Replace(VALUES, "days: 7", "days: 1"), Replace(CHART, "1.1.0", "1.2.0")],
+        ),
         commit("Lower the HelmRelease's value", 1, vec![Replace(RELEASE, "days: 30", "days: 14")]),
-        commit("Rename the chart's Topics", 1, vec![Replace(HELPERS, "team-", "teams-")]),
+        commit(
+            "Rename the chart's Topics",
+            1,
+            vec![Replace(HELPERS, "team-", "teams-"), Replace(CHART, "1.2.0", "2.0.0")],
+        ),
+        commit(
+            "Move a value into the chart without a new version",
+            1,
+            vec![Replace(VALUES, "days: 1", "days: 14"), Replace(RELEASE, "  values: {days: 14}\n", "")],
+        ),
         commit(
             "Add a component with Flux",
             1,
