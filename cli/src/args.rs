@@ -101,7 +101,7 @@ pub(crate) enum Command {
     /// Check a change of manifests, and say what it would do. It needs no cluster, but reads one that --server or a context names.
     /// The exit code is 0 if the change is safe, 1 if it destroys data or access, opens a Cluster or exposes an open one, and 2 if it
     /// is invalid or would be refused.
-    Plan(manifest::plan::PlanArgs),
+    Plan(tidemill_cli_plan::PlanArgs),
     /// Save clusters and their credentials under names, and choose the current one.
     #[command(subcommand)]
     Context(tidemill_cli_admin::context::ContextCommand),

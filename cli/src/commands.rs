@@ -51,8 +51,8 @@ pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
         Command::Broker(flags) => roles::run::<roles::broker::Broker>(&cli.global, flags, matches),
         Command::Client(command) => client(&cli.global, command),
         Command::Plan(args) => {
-            let connection = manifest::plan::Connection::of(&cli.global, matches, &args)?;
-            manifest::plan::plan(&args, connection.as_ref())
+            let connection = tidemill_cli_plan::Connection::of(&cli.global, matches, &args)?;
+            tidemill_cli_plan::plan(&args, connection.as_ref())
         }
         Command::Context(command) => context::run(&cli.global, matches, command),
         Command::Completion(args) => completion::run(&cli.global, &args),

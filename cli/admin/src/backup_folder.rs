@@ -15,7 +15,7 @@ use tidemill_metadata::State;
 use tidemill_types::{ClusterId, ErrorCode};
 
 /// A day of hourly backups.
-pub(crate) const DEFAULT_KEEP: u16 = 24;
+pub const DEFAULT_KEEP: u16 = 24;
 
 /// `tidemill admin metadata backup`.
 #[derive(Debug, Args)]

@@ -1,7 +1,7 @@
 //! The commands of `tidemill` that manage and inspect a cluster. They spend their time waiting for responses.
 
 pub mod admin;
-mod backup_folder;
+pub mod backup_folder;
 mod backup_stream;
 pub mod bookie_drain;
 pub mod bookie_inspect;

@@ -23,7 +23,7 @@ pub(super) enum Layer {
     CliCommon,
     /// 5c: the commands of the CLI that talk to a cluster.
     CliCommands,
-    /// 5d: the benchmark commands, which read and write as the other commands do.
+    /// 5d: the benchmarks and `plan`, which build on the other commands.
     CliBench,
     /// 5e: what a user starts.
     Binaries,
@@ -88,7 +88,7 @@ impl Layer {
             | "tidemill-client" => Self::Roles,
             "tidemill-cli-common" => Self::CliCommon,
             "tidemill-cli-admin" | "tidemill-cli-records" => Self::CliCommands,
-            "tidemill-cli-bench" => Self::CliBench,
+            "tidemill-cli-bench" | "tidemill-cli-plan" => Self::CliBench,
             "tidemill" | "tidemill-operator" => Self::Binaries,
             "tidemill-sim"
             | "tidemill-sim-cache"

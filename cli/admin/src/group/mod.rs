@@ -6,7 +6,7 @@ mod marks;
 mod offsets;
 mod pause;
 mod reset;
-pub(crate) mod retention;
+pub mod retention;
 mod shift;
 mod show;
 

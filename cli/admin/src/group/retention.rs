@@ -65,7 +65,7 @@ pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), Cl
 }
 
 /// Whether the brokers' `offsets-retention-ms` applies to a group that sets no retention.
-pub(crate) fn expires_by_default(described: &v1::DescribeGroupResponse) -> bool {
+pub fn expires_by_default(described: &v1::DescribeGroupResponse) -> bool {
     let is_declared =
         described.declaration.as_ref().is_some_and(|d| d.claim.is_some() || !d.topics.is_empty());
     described.is_kafka_group && !is_declared

@@ -10,15 +10,15 @@ const NOT_AN_OBJECT: &str = "expected an object with apiVersion, kind, metadata 
 const MAX_NODES: usize = 2_000_000;
 
 /// An object or the reason why it cannot be read, with its place in the file.
-pub(super) type Found = (String, Result<Value, String>);
+pub type Found = (String, Result<Value, String>);
 
 /// Every object of the file. A syntax error ends the file.
-pub(super) fn split(file: &str, text: &str) -> Vec<Found> {
+pub fn split(file: &str, text: &str) -> Vec<Found> {
     split_with(file, text, DuplicateKeyPolicy::Error)
 }
 
 /// As [`split`], but the last of repeated keys counts. That is how `kubectl` has applied such a file.
-pub(super) fn split_like_kubectl(file: &str, text: &str) -> Vec<Found> {
+pub fn split_like_kubectl(file: &str, text: &str) -> Vec<Found> {
     split_with(file, text, DuplicateKeyPolicy::LastWins)
 }
 

@@ -7,12 +7,13 @@ use std::{
 
 use tidemill_cli_common::error::{CliError, unreadable};
 
-pub(super) const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// The names that a kustomization file can have.
+pub const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// Folders of one run.
 const MAX_FOLDERS: usize = 10_000;
 
 /// The paths of a comma-separated list, unless a file has that name.
-pub(super) fn split(file: &Path) -> Vec<PathBuf> {
+pub fn split(file: &Path) -> Vec<PathBuf> {
     match file.to_str().filter(|_| !file.exists()) {
         Some(list) => list.split(',').map(PathBuf::from).collect(),
         None => vec![file.to_owned()],

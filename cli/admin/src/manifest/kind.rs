@@ -4,19 +4,26 @@ use tidemill_cli_common::error::CliError;
 
 /// A kind of manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// A cluster.
     Cluster,
+    /// A topic.
     Topic,
+    /// A consumer group or a queue.
     ConsumerGroup,
+    /// An exchange.
     Exchange,
+    /// A mirror of another cluster.
     Mirror,
+    /// A user.
     User,
+    /// A subject's schema.
     Schema,
 }
 
 impl Kind {
     /// By the name in a manifest.
-    pub(super) fn of(kind: &str) -> Option<Self> {
+    pub fn of(kind: &str) -> Option<Self> {
         [
             Self::Cluster,
             Self::Topic,
@@ -31,7 +38,7 @@ impl Kind {
     }
 
     /// The name in a manifest.
-    pub(super) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Cluster => "Cluster",
             Self::Topic => "Topic",

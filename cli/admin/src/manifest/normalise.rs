@@ -66,15 +66,17 @@ const METADATA: [&str; 15] = [
 
 /// What [`normalise`] found, each as `field: message`.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
-    pub(super) errors: Vec<String>,
+pub struct Findings {
+    /// Values that are invalid.
+    pub errors: Vec<String>,
     /// Values that can be read in two ways.
     pub(super) warnings: Vec<String>,
     /// Spellings that work here but that the Kubernetes API server would reject.
-    pub(super) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
-pub(super) fn normalise(manifest: &mut Value) -> Findings {
+/// Rewrites the spellings that `apply` accepts as Kubernetes expects them.
+pub fn normalise(manifest: &mut Value) -> Findings {
     let mut findings = Findings::default();
     let metadata = manifest["metadata"].as_object().into_iter().flat_map(|map| map.keys());
     findings.errors.extend(
@@ -173,7 +175,7 @@ impl Findings {
 }
 
 /// A key without a value counts as absent, as it does for the API server.
-pub(super) fn drop_nulls(value: &mut Value) {
+pub fn drop_nulls(value: &mut Value) {
     if let Value::Object(map) = value {
         map.retain(|_, field| !field.is_null());
         map.values_mut().for_each(drop_nulls);

@@ -14,8 +14,9 @@ const PAGE: u32 = 1_000;
 
 /// Topics by name, and what the cluster does with keys that a topic does not set.
 #[derive(Debug, Default)]
-pub(super) struct Observed {
-    pub(super) topics: HashMap<String, v1::TopicState>,
+pub struct Observed {
+    /// The topics by name.
+    pub topics: HashMap<String, v1::TopicState>,
     page: v1::ListTopicsResponse,
 }
 
@@ -47,7 +48,7 @@ async fn list(client: &Client, names: &[String]) -> Result<Observed, ClientError
 }
 
 /// All topics, tombstones included.
-pub(super) async fn everything(client: &Client) -> Result<Observed, CliError> {
+pub async fn everything(client: &Client) -> Result<Observed, CliError> {
     let mut out = Observed::default();
     let mut after = 0;
     loop {
@@ -75,12 +76,12 @@ impl Observed {
     }
 
     /// The values of the keys that a topic does not set.
-    pub(super) fn defaults(&self) -> std::collections::BTreeMap<String, String> {
+    pub fn defaults(&self) -> std::collections::BTreeMap<String, String> {
         wire::topic::observed(None, &self.page).defaults
     }
 
     /// What the plan of one topic needs.
-    pub(super) fn of(&self, topic: &str) -> TopicObserved {
+    pub fn of(&self, topic: &str) -> TopicObserved {
         wire::topic::observed(self.topics.get(topic), &self.page)
     }
 }

@@ -9,7 +9,7 @@ use tidemill_types::{
 
 /// What is wrong with a queue.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Problem {
+pub enum Problem {
     /// It needs a topic that is not there.
     Missing(String),
     /// The settings of a topic do not suit it.
@@ -27,7 +27,7 @@ fn read(queue: &ConsumerGroup) -> impl Iterator<Item = &str> {
 
 /// `find` returns the settings of a topic, without the default retention, which waits for the queue. `absence` ends
 /// the sentence about one that it lacks.
-pub(super) fn problems(
+pub fn problems(
     queue: &ConsumerGroup,
     find: &dyn Fn(&str) -> Option<TopicConfig>,
     absence: &str,

@@ -31,17 +31,19 @@ const MAX_FILE: u64 = 16 << 20;
 /// Files of one run.
 const MAX_FILES: usize = 10_000;
 /// Documents of one run.
-pub(super) const MAX_DOCUMENTS: usize = 100_000;
+pub const MAX_DOCUMENTS: usize = 100_000;
 /// Problems that are told.
 const MAX_PROBLEMS: usize = 50;
 
 /// A checked manifest.
 #[derive(Clone, Debug)]
-pub(crate) struct Manifest {
+pub struct Manifest {
     /// File and document, for messages.
     pub(crate) at: String,
-    pub(crate) name: String,
-    pub(crate) namespace: String,
+    /// The object's name.
+    pub name: String,
+    /// Its namespace, or the default one.
+    pub namespace: String,
     pub(crate) object: Object,
     /// `get` printed it for something that no object manages. Applying it unedited must not claim that.
     pub(crate) unmanaged_export: bool,
@@ -60,6 +62,11 @@ pub(crate) enum Object {
 }
 
 impl Manifest {
+    /// The manifest of a Schema that was read at the place `at`.
+    pub fn of_schema(at: String, namespace: String, name: String, schema: Schema) -> Self {
+        Self { at, name, namespace, object: Object::Schema(Box::new(schema)), unmanaged_export: false }
+    }
+
     pub(crate) fn kind(&self) -> Kind {
         match self.object {
             Object::Cluster(..) => Kind::Cluster,
@@ -183,7 +190,7 @@ pub(super) fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, 
     Ok(out)
 }
 
-pub(crate) fn content(path: &Path) -> Result<(String, String), CliError> {
+pub fn content(path: &Path) -> Result<(String, String), CliError> {
     let (name, from): (String, Box<dyn Read>) = if path == Path::new("-") {
         ("standard input".to_owned(), Box::new(std::io::stdin()))
     } else {

@@ -80,7 +80,7 @@ pub(super) fn names(manifests: &[Manifest]) -> Vec<String> {
 }
 
 /// The desired state that a plan applies, if it creates or changes its topic.
-pub(super) fn planned_spec(plan: &TopicPlan) -> Option<v1::TopicWish> {
+pub fn planned_spec(plan: &TopicPlan) -> Option<v1::TopicWish> {
     match wire::topic::request(plan.actions.first()?.clone()) {
         Request::Apply(spec) => Some(spec),
         Request::Delete(_) | Request::Release(_) => None,

@@ -31,17 +31,18 @@ fn add(table: &mut RoutingTable, name: &str, kind: ExchangeKind, alternate: &str
 }
 
 /// Adds the exchange of a manifest, without its bindings.
-pub(super) fn add_exchange(table: &mut RoutingTable, exchange: &Exchange) {
+pub fn add_exchange(table: &mut RoutingTable, exchange: &Exchange) {
     let spec = &exchange.spec;
     add(table, exchange.exchange_name(), spec.type_.kind(), spec.alternate.as_deref().unwrap_or_default());
 }
 
-pub(super) fn add_binding(table: &mut RoutingTable, binding: Binding) {
+/// Adds a binding without a claim.
+pub fn add_binding(table: &mut RoutingTable, binding: Binding) {
     table.apply(&RoutingEvent::Binding(BindingRecord { binding: Arc::new(binding), claim: None }));
 }
 
 /// The start of the warning about a route that does not work.
-pub(super) fn dropped(route: &DeadLetterRoute<'_>) -> String {
+pub fn dropped(route: &DeadLetterRoute<'_>) -> String {
     let keys = route.key.map_or_else(|| "their own keys".to_owned(), |key| format!("the key {key}"));
     match route.exchange {
         "" => format!("the default exchange drops dead letters with {keys}"),

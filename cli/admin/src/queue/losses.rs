@@ -12,7 +12,7 @@ use tidemill_types::{
 use super::numbers::total;
 
 /// The changes that remove messages if `after` replaces all settings of a described queue.
-pub(crate) fn deletions(queue: &v1::Queue, after: &Settings) -> Vec<Deletion> {
+pub fn deletions(queue: &v1::Queue, after: &Settings) -> Vec<Deletion> {
     let definition = queue.policies.iter().flat_map(|applied| &applied.definition).collect();
     let [before, after] = [&queue.settings.iter().collect(), after]
         .map(|own| with_overflow_default(own, queue.refuses_by_default));

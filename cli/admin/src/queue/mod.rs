@@ -1,8 +1,8 @@
 //! `tidemill queue`.
 
 mod chosen;
-pub(crate) mod losses;
-pub(crate) mod numbers;
+pub mod losses;
+pub mod numbers;
 pub(crate) mod on_topic;
 mod peek;
 mod receive;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemill_client::v1;
 
 /// All messages that are not settled yet.
-pub(crate) fn total(counts: &v1::QueueCounts) -> u64 {
+pub fn total(counts: &v1::QueueCounts) -> u64 {
     counts.available + counts.unread + counts.in_flight + counts.delayed + counts.moving
 }
 

@@ -11,7 +11,7 @@ mod offline;
 mod register;
 mod report;
 pub(crate) mod resolve;
-pub(crate) mod set;
+pub mod set;
 mod settings;
 pub(crate) mod show;
 

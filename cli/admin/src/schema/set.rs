@@ -10,15 +10,16 @@ use tidemill_types::schema::{Compatibility, SchemaType};
 
 /// One schema of a [`Set`].
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Its file or document, for messages.
     pub(crate) at: String,
     /// Empty for the file that the user named, until it gets one.
     pub(crate) subject: String,
     pub(crate) format: Format,
-    pub(crate) definition: String,
+    /// Its text.
+    pub definition: String,
     /// The names that it imports.
-    pub(crate) references: Vec<(String, Target)>,
+    pub references: Vec<(String, Target)>,
     /// The level that its manifest sets.
     pub(crate) level: Option<Compatibility>,
 }
@@ -31,24 +32,35 @@ impl Entry {
 
 /// What a reference stands for.
 #[derive(Clone, Debug)]
-pub(crate) enum Target {
+pub enum Target {
     /// An earlier entry of the same set.
     Entry(usize),
     /// A version in the cluster.
-    Version { subject: String, version: u32 },
+    Version {
+        /// Its subject.
+        subject: String,
+        /// Its number.
+        version: u32,
+    },
     /// A Schema object that is not in the files.
-    Object { namespace: String, name: String },
+    Object {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+    },
 }
 
 /// Schemas in reference order: each comes after those that it uses.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Set {
-    pub(crate) entries: Vec<Entry>,
+pub struct Set {
+    /// The schemas.
+    pub entries: Vec<Entry>,
 }
 
 impl Set {
     /// Parses an entry without a cluster.
-    pub(crate) fn parse(&self, entry: &Entry) -> Result<Schema, CliError> {
+    pub fn parse(&self, entry: &Entry) -> Result<Schema, CliError> {
         let mut references = Vec::new();
         self.collect(entry, &mut HashSet::new(), &mut references)?;
         Schema::parse(entry.format, &entry.definition, &references)

@@ -31,7 +31,7 @@ pub(super) async fn irreversible(
 }
 
 /// A topic's effective settings, without its retention if that is the brokers' default.
-pub(crate) fn stored(topic: &v1::TopicState) -> TopicConfig {
+pub fn stored(topic: &v1::TopicState) -> TopicConfig {
     let mut config = described(&topic.config);
     if topic.has_default_retention && topic.config.contains_key("retention.ms") {
         config.retention_ms = None;
@@ -62,7 +62,7 @@ pub(crate) fn consequence(
 }
 
 /// What happens to the keys that move when a topic with this configuration grows to `partitions`.
-pub(crate) fn order_of_moved_keys(config: &TopicConfig, partitions: u32) -> &'static str {
+pub fn order_of_moved_keys(config: &TopicConfig, partitions: u32) -> &'static str {
     if is_unordered(config, partitions) {
         "the growth is unordered, so consumers can see a key's new records before its older ones"
     } else {

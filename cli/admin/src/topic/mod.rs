@@ -1,6 +1,6 @@
 //! `tidemill topic`.
 
-pub(crate) mod changes;
+pub mod changes;
 mod compaction;
 mod config;
 mod copies;

@@ -1,7 +1,7 @@
 //! Schemas, applied with the operator's own requests and verdicts.
 
 pub(super) mod export;
-pub(crate) mod objects;
+pub mod objects;
 
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, ClientError, ErrorCode, Schemas, Subcode, v1};

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A manifest and its content.
-pub(crate) type Declared<'a> = (&'a Manifest, &'a Schema);
+pub type Declared<'a> = (&'a Manifest, &'a Schema);
 
 fn declared(m: &Manifest) -> Option<Declared<'_>> {
     if let Object::Schema(schema) = &m.object { Some((m, schema)) } else { None }
@@ -67,7 +67,7 @@ pub(crate) fn check_unique(all: &[Manifest]) -> Result<(), CliError> {
 }
 
 /// The Schema objects in reference order, as a set and as manifests.
-pub(crate) fn ordered(manifests: &[Manifest]) -> Result<(Set, Vec<Declared<'_>>), CliError> {
+pub fn ordered(manifests: &[Manifest]) -> Result<(Set, Vec<Declared<'_>>), CliError> {
     let all = sort(&manifests.iter().filter_map(declared).collect::<Vec<_>>())?;
     let positions = by_name(&all);
     let entry = |(m, schema): &Declared<'_>| {

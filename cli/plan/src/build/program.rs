@@ -1,0 +1,135 @@
+//! Finds kustomize and Helm, and runs them with an empty environment, a timeout and a limit on their output.
+
+use std::{
+    env, io,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
+
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::Failure;
+
+/// For one build. A few thousand objects take seconds.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Of standard output, and of standard error.
+const MAX_OUTPUT_BYTES: u64 = 64 << 20;
+
+/// The name, the subcommand and the arguments for the version, as in [`Command`].
+type Choice = (&'static str, &'static str, &'static [&'static str]);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Program {
+    Kustomize,
+    Helm,
+}
+
+/// Where the programs are, and their limits.
+#[derive(Clone, Debug)]
+pub(crate) struct Programs {
+    pub(crate) folders: Vec<PathBuf>,
+    pub(crate) timeout: Duration,
+    pub(crate) max_output_bytes: u64,
+}
+
+pub(super) struct Command<'a> {
+    limits: &'a Programs,
+    path: PathBuf,
+    name: &'static str,
+    subcommand: &'static str,
+    /// The arguments with which it prints its version without a cluster.
+    version: &'static [&'static str],
+}
+
+impl Programs {
+    pub(crate) fn within(folders: Vec<PathBuf>) -> Self {
+        Self { folders, timeout: TIMEOUT, max_output_bytes: MAX_OUTPUT_BYTES }
+    }
+
+    /// A relative entry of `PATH` could lead into the pull request's checkout, and is skipped.
+    pub(crate) fn on_path() -> Self {
+        let path = env::var_os("PATH").unwrap_or_default();
+        Self::within(env::split_paths(&path).filter(|folder| folder.is_absolute()).collect())
+    }
+
+    pub(super) fn find(&self, program: Program) -> Result<Command<'_>, Failure> {
+        let (choices, missing): (&[Choice], _) = match program {
+            Program::Kustomize => (
+                &[("kustomize", "build", &["version"]), ("kubectl", "kustomize", &["version", "--client"])],
+                "neither kustomize nor kubectl is installed",
+            ),
+            Program::Helm => (&[("helm", "template", &["version"])], "helm is not installed"),
+        };
+        let is_executable = |path: &PathBuf| {
+            path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+        };
+        let found = choices.iter().find_map(|&(name, subcommand, version)| {
+            let path = self.folders.iter().map(|folder| folder.join(name)).find(is_executable)?;
+            Some(Command { limits: self, path, name, subcommand, version })
+        });
+        found.ok_or_else(|| Failure::Impossible(missing.to_owned()))
+    }
+}
+
+impl Command<'_> {
+    /// Returns the standard output of a build in `folder`.
+    pub(super) fn run(&self, arguments: &[String], folder: &Path, home: &Path) -> Result<String, Failure> {
+        let name = self.name;
+        let arguments: Vec<&str> =
+            [self.subcommand].into_iter().chain(arguments.iter().map(String::as_str)).collect();
+        match self.output(&arguments, folder, home) {
+            Ok(Ok(text)) => Ok(text),
+            // A wrapper that needs its environment fails whatever the manifests are.
+            Ok(Err(message)) if !matches!(self.output(self.version, folder, home), Ok(Ok(_))) => {
+                Err(Failure::Impossible(format!("{name} does not run in an empty environment: {message}")))
+            }
+            Ok(Err(message)) => Err(Failure::Rejected(format!("{name}: {message}"))),
+            Err(error) if matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::FileTooLarge) => {
+                Err(Failure::Impossible(format!("{name}: {error}")))
+            }
+            Err(error) => Err(Failure::Impossible(format!("{name} cannot be run: {error}"))),
+        }
+    }
+
+    /// The standard output if the program succeeds, and otherwise its message.
+    fn output(&self, arguments: &[&str], folder: &Path, home: &Path) -> io::Result<Result<String, String>> {
+        let mut command = tokio::process::Command::new(&self.path);
+        command.args(arguments).current_dir(folder).env_clear().env("HOME", home).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let Programs { timeout, max_output_bytes, .. } = *self.limits;
+        let finish = async {
+            let mut child = command.spawn()?;
+            let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+            let (stdout, stderr) =
+                tokio::try_join!(text(stdout, max_output_bytes), text(stderr, max_output_bytes))?;
+            let status = child.wait().await?;
+            let lines: Vec<&str> = stderr
+                .lines()
+                .map(str::trim)
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                .collect();
+            let message = if lines.is_empty() { status.to_string() } else { lines.join(" ") };
+            io::Result::Ok(if status.success() { Ok(stdout) } else { Err(message) })
+        };
+        let too_slow = |_| {
+            let limit = humantime::format_duration(timeout);
+            io::Error::new(io::ErrorKind::TimedOut, format!("it did not finish within {limit}"))
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async { tokio::time::timeout(timeout, finish).await }).map_err(too_slow)?
+    }
+}
+
+async fn text(pipe: Option<impl AsyncRead + Unpin>, max_bytes: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if let Some(pipe) = pipe {
+        pipe.take(max_bytes + 1).read_to_end(&mut bytes).await?;
+    }
+    if bytes.len() as u64 > max_bytes {
+        let message = format!("its output is larger than {max_bytes} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    tidemill_types::text::decode(&bytes).map_err(|error| io::Error::other(error.to_string()))
+}

@@ -1,0 +1,220 @@
+//! Plans each ConsumerGroup against the group or queue that the cluster really has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tidemill_cli_admin::{group::retention::expires_by_default, queue::losses};
+use tidemill_client::{Client, ClientError, ErrorCode, v1};
+use tidemill_crd::{
+    ConsumerGroup, Outcome,
+    group::GroupMode,
+    plan::{Claim, ClusterGate, GroupAction, GroupObject, GroupObserved, GroupSeen, GroupWish, plan_group},
+    wire,
+};
+use tidemill_queue::keys;
+use tidemill_runtime::defaults::OFFSETS_RETENTION;
+use tidemill_types::{
+    group::offsets_retention_limit,
+    protection::QUEUE_KEY,
+    setting::{is_lower, sentence},
+    user::ResourceKind,
+};
+
+use super::{
+    Comparison,
+    counts::{Measure, Part, plural},
+    observation::{Observations, Role},
+    state::State,
+    topics::{is_on, owner_of},
+};
+use crate::{finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps};
+
+/// Groups that are described at once.
+const AT_ONCE: usize = 16;
+
+struct Live {
+    seen: GroupSeen,
+    /// The partitions in which it has a committed offset.
+    committed: u64,
+    /// How long it keeps its offsets now, in ms. The cluster does not show the brokers' setting, so the default stands for it.
+    offsets_retention_ms: Option<u64>,
+}
+
+impl Live {
+    fn progress(&self, name: &str) -> String {
+        let lag =
+            self.seen.lag.map(|lag| format!(", and {} to read", plural(lag, "record"))).unwrap_or_default();
+        format!("Group {name} has offsets in {}{lag}.", plural(self.committed, "partition"))
+    }
+}
+
+async fn describe<'a>(client: &Client, name: &'a str) -> Result<(&'a str, Option<Live>), ClientError> {
+    let groups = client.groups();
+    let described = match groups.describe(name).await {
+        Err(error) if error.code == Some(ErrorCode::UnknownGroup) => return Ok((name, None)),
+        described => described?,
+    };
+    let config = groups.config(name).await?.map(|(config, _)| config);
+    let committed = described.offsets.iter().map(|offset| u64::from(offset.committed >= 0)).sum();
+    let seen = wire::group::seen(&described, config.as_ref());
+    let offsets_retention_ms = match config.map_or(0, |config| config.offsets_retention_ms) {
+        0 if expires_by_default(&described) => u64::try_from(OFFSETS_RETENTION.as_millis()).ok(),
+        0 => None,
+        ms => offsets_retention_limit(ms),
+    };
+    Ok((name, Some(Live { seen, committed, offsets_retention_ms })))
+}
+
+pub(super) async fn compare(
+    client: &Client,
+    comparison: &Comparison<'_>,
+    seen: &mut Observations,
+) -> Result<(), ClientError> {
+    let change = comparison.manifests.groups;
+    let applied: Vec<_> = change.new.values().filter(|new| comparison.applies(new, change)).collect();
+    let base = change.old.values().filter(|old| comparison.includes(&old.object));
+    // The owners that may hold each group.
+    let mut owners: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for item in base.clone().chain(applied.iter().copied()) {
+        owners.entry(item.object.group_name()).or_default().push(owner_of(&item.origin.id));
+    }
+    let visible = owners.keys().copied().filter(|name| comparison.state.shows(ResourceKind::Group, name));
+    let groups: BTreeMap<&str, Option<Live>> =
+        stream::iter(visible).map(|name| describe(client, name)).buffered(AT_ONCE).try_collect().await?;
+    let read: BTreeSet<&String> = comparison.state.queues.values().flat_map(|queue| &queue.topics).collect();
+    for new in applied {
+        first_queue(new, &comparison.state, &read, seen);
+        adopted_storage(new, comparison, seen);
+        let name = new.object.group_name();
+        match (groups.get(name), owners.get(name)) {
+            (Some(Some(live)), Some(owners)) => {
+                apply(new, live, comparison.state.queues.get(name), owners, seen);
+            }
+            (Some(None), _) => {
+                seen.known.insert(new.origin.id.clone());
+            }
+            _ => {}
+        }
+    }
+    for old in base.filter(|old| !change.new.contains_key(&old.origin.id)) {
+        let name = old.object.group_name();
+        let Some(live) = groups.get(name) else { continue };
+        let observation = seen.add(&old.origin, Effect::GroupDeleted, Role::Detail);
+        match live {
+            Some(live) if live.seen.is_queue => observation.measures.push(Measure::Queue(name.to_owned())),
+            Some(live) => observation.details.push(live.progress(name)),
+            None => observation.details.push(format!("The cluster has no group {name}.")),
+        }
+    }
+    Ok(())
+}
+
+fn apply(
+    new: &Item<ConsumerGroup>,
+    live: &Live,
+    queue: Option<&v1::Queue>,
+    owners: &[String],
+    seen: &mut Observations,
+) {
+    let name = new.object.group_name();
+    // The operator applies a successor's spec under the claim of the old object.
+    let held = live.seen.claim.clone().filter(|claim| owners.contains(&claim.owner));
+    let claim = held.unwrap_or_else(|| Claim { owner: owner_of(&new.origin.id), ..steps::claim() });
+    // A reset that waits for the members to leave still happens.
+    let group = GroupSeen { members: 0, ..live.seen.clone() };
+    let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
+    let plan = plan_group(
+        object,
+        &GroupObserved { gate: ClusterGate::Open, group: Some(group), behind: None, topics: None },
+    );
+    if plan.verdict.outcome == Outcome::Rejected {
+        let message = format!("{}: {}", plan.verdict.reason, plan.verdict.message);
+        seen.add(&new.origin, Effect::Rejected, Role::Separate(message));
+    }
+    for action in &plan.actions {
+        match (action, queue) {
+            (GroupAction::Declare { wish: spec, .. }, Some(queue)) => declare_queue(new, queue, spec, seen),
+            (GroupAction::Declare { wish: spec, .. }, None) => {
+                if live.committed > 0 && is_lower(spec.offsets_retention_ms, live.offsets_retention_ms) {
+                    let message = format!("group {name} loses its offsets sooner while it has no members");
+                    seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
+                        .details
+                        .push(live.progress(name));
+                }
+            }
+            (GroupAction::Reset { shown, .. }, _) if live.committed > 0 => {
+                let message =
+                    format!("the committed offsets of group {name} are replaced: it continues at {shown}");
+                seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
+                    .details
+                    .push(live.progress(name));
+            }
+            _ => {}
+        }
+    }
+    seen.known.insert(new.origin.id.clone());
+}
+
+/// Reports a queue whose `storage` would be refused because of a topic that exists.
+fn adopted_storage(new: &Item<ConsumerGroup>, comparison: &Comparison<'_>, seen: &mut Observations) {
+    let (name, live) = (new.object.group_name(), &comparison.state.topics);
+    let is_declared = comparison.manifests.topics.new.values().any(|topic| topic.object.topic_name() == name);
+    let Some(topic) = live.topics.get(name).filter(|_| new.object.spec.storage.is_some() && !is_declared)
+    else {
+        return;
+    };
+    let found = [(name.to_owned(), wire::topic::seen(topic))].into();
+    let topics =
+        Some(tidemill_crd::plan::QueueTopics { found, defaults: live.defaults(), ..Default::default() });
+    let claim = steps::claim();
+    let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
+    let verdict =
+        plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: None, behind: None, topics })
+            .verdict;
+    if verdict.outcome == Outcome::Rejected {
+        seen.add(
+            &new.origin,
+            Effect::Rejected,
+            Role::Separate(format!("{}: {}", verdict.reason, verdict.message)),
+        );
+    }
+}
+
+/// Counts what a queue deletes in the topics that it is the first to read.
+fn first_queue(new: &Item<ConsumerGroup>, state: &State, read: &BTreeSet<&String>, seen: &mut Observations) {
+    for name in topics_of(&new.object).iter().filter(|name| !read.contains(name)) {
+        if let Some(topic) =
+            state.topics.topics.get(name).filter(|topic| is_on(&topic.config, "delete.on.ack"))
+            && let Some(message) = first_queues::loss(&new.object, name)
+        {
+            let observation = seen.add(&new.origin, Effect::RecordsDeleted, Role::Confirm(message));
+            observation.measures.push(Measure::topic(topic, Part::Unknown));
+        }
+    }
+}
+
+fn is_protected(queue: &v1::Queue) -> bool {
+    queue.settings.get(QUEUE_KEY).is_some_and(|value| value == "true")
+}
+
+fn declare_queue(new: &Item<ConsumerGroup>, queue: &v1::Queue, spec: &GroupWish, seen: &mut Observations) {
+    let name = &queue.name;
+    let mode = if queue.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
+    if spec.mode != mode {
+        let message = format!("group {name} has the mode {mode:?}, which cannot change");
+        seen.add(&new.origin, Effect::Rejected, Role::Separate(message));
+        return;
+    }
+    let mut deleting = losses::deletions(queue, &spec.settings.iter().collect());
+    if is_protected(queue) && spec.is_protected() && !deleting.is_empty() {
+        let message =
+            format!("DeletionProtected: {}, but the queue has deletion protection", sentence(&deleting));
+        seen.add(&new.origin, Effect::Rejected, Role::Confirm(message));
+        return;
+    }
+    let [old_keys, new_keys] = [queue.settings.get(keys::FILTER_KEY), spec.settings.get(keys::FILTER_KEY)]
+        .map(|pattern| pattern.map_or("#", String::as_str));
+    deleting.retain(|deletion| deletion.key != keys::FILTER_KEY || !key_patterns::covers(new_keys, old_keys));
+    let role = if deleting.is_empty() { Role::Detail } else { Role::Confirm(sentence(&deleting)) };
+    seen.add(&new.origin, Effect::RecordsDeleted, role).measures.push(Measure::Queue(name.clone()));
+}

@@ -1,0 +1,273 @@
+//! Validates the new objects as the API server does, and gives both sides their types.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tidemill_cli_admin::manifest::{kind::Kind, normalise::normalise};
+use tidemill_cli_common::output;
+use tidemill_crd::{GROUP, VERSION, validation};
+
+use super::{
+    finding::{Effect, Findings, ObjectId, Origin},
+    force,
+    prune::Pruning,
+    strays,
+    tree::{Document, Tree},
+};
+
+/// An object as the API server would store it.
+#[derive(Debug)]
+pub(super) struct Item<K> {
+    pub(super) origin: Origin,
+    pub(super) spec: Value,
+    /// It is never paused here, because a pause only delays the effects of a change.
+    pub(super) object: K,
+}
+
+/// The objects of one kind before and after the change.
+#[derive(Debug)]
+pub(super) struct Change<K> {
+    pub(super) old: BTreeMap<ObjectId, Item<K>>,
+    pub(super) new: BTreeMap<ObjectId, Item<K>>,
+}
+
+/// The objects of all kinds. One that the API server would refuse stays as it is in the base.
+#[derive(Debug)]
+pub(super) struct Objects {
+    old: BTreeMap<ObjectId, Document>,
+    new: BTreeMap<ObjectId, Document>,
+    pub(super) pruning: Pruning,
+}
+
+impl Objects {
+    pub(super) fn validate(mut base: Tree, mut tree: Tree, namespace: &str, findings: &mut Findings) -> Self {
+        for document in base.documents.iter_mut().chain(&mut tree.documents) {
+            document.set_default_namespace(namespace);
+        }
+        strays::leave_out_mistakes(&mut base, &mut tree, findings);
+        // A change of other kinds alone needs no warning.
+        if base.is_given && base.is_empty() && base.unbuilt() == 0 && (base.skipped == 0 || !tree.is_empty())
+        {
+            let message =
+                "it has no Tidemill objects, so every object counts as new; check its path and its build";
+            findings.add_for_file("--base", Effect::EmptyBase, message.to_owned());
+        }
+        for (at, why) in &base.unreadable {
+            let message = format!(
+                "the base cannot be read here, so the plan cannot tell what the change deletes: {why}"
+            );
+            findings.add_for_file(at, Effect::UnknownDeletion, message);
+        }
+        for (at, why) in &tree.unreadable {
+            findings.add_for_file(at, Effect::Invalid, why.clone());
+        }
+        let pruning = Pruning::new(&base, &tree, findings);
+        force::warn_of_short_purges(&tree, findings);
+        let mut old = by_id(base.documents, Effect::UnknownDeletion, findings);
+        let mut proposed = by_id(tree.documents, Effect::Invalid, findings);
+        remove_unresolved(&mut old, &mut proposed, &pruning, findings);
+        for (id, document) in
+            old.iter().filter(|(id, _)| Kind::of(&id.kind).is_none_or(|kind| kind.name() != id.kind))
+        {
+            let message = "its kind is unknown in the base, so the plan cannot tell what is in the cluster";
+            findings.add(&origin(id, document), Effect::UnknownDeletion, message.to_owned());
+        }
+        let mut new = BTreeMap::new();
+        for (id, document) in proposed {
+            let before = old.get(&id);
+            let is_deleted = pruning.deleted.contains_key(&id);
+            let old_value = before.map(|before| &before.value);
+            let mut problems = problems(&document.value, old_value);
+            let (refusals, warnings) = apply_problems(&document.value, old_value, base.is_given);
+            problems.extend(refusals);
+            for warning in warnings {
+                findings.add(&origin(&id, &document), Effect::Advice, warning);
+            }
+            if !problems.is_empty() {
+                for problem in problems {
+                    findings.add(&origin(&id, &document), Effect::Invalid, problem);
+                }
+                new.extend(before.filter(|_| !is_deleted).map(|before| (id, before.clone())));
+            } else if !is_deleted {
+                new.insert(id, document);
+            } else if before.is_some_and(|before| before.value["spec"] != document.value["spec"]) {
+                let message =
+                    "its spec changes too, and may be applied before or after the object is deleted";
+                findings.add(&origin(&id, &document), Effect::UnknownDeletion, message.to_owned());
+            }
+        }
+        // An object that is missing may be in the part that cannot be read.
+        for (id, document) in
+            old.iter().filter(|(id, _)| !tree.unreadable.is_empty() || pruning.kept.contains(id))
+        {
+            new.entry(id.clone()).or_insert_with(|| document.clone());
+        }
+        Self { old, new, pruning }
+    }
+
+    pub(super) fn of_kind<K: DeserializeOwned>(&self, kind: &str, findings: &mut Findings) -> Change<K> {
+        let mut change = Change { old: BTreeMap::new(), new: BTreeMap::new() };
+        for (id, document) in self.old.iter().filter(|(id, _)| id.kind == kind) {
+            match item(id, document) {
+                Ok(item) => {
+                    change.old.insert(id.clone(), item);
+                }
+                Err((origin, why)) if self.new.contains_key(id) => {
+                    let message = format!(
+                        "it is invalid in the base, so the plan cannot tell what the change deletes: {why}"
+                    );
+                    findings.add(&origin, Effect::UnknownDeletion, message);
+                }
+                Err((origin, why)) => {
+                    let message =
+                        format!("it is removed, and is too invalid to tell what that deletes: {why}");
+                    findings.add(&origin, Effect::UnknownDeletion, message);
+                }
+            }
+        }
+        for (id, document) in self.new.iter().filter(|(id, _)| id.kind == kind) {
+            match item(id, document) {
+                Ok(item) => {
+                    change.new.insert(id.clone(), item);
+                }
+                Err((origin, why)) => {
+                    findings.add(&origin, Effect::Invalid, why);
+                }
+            }
+        }
+        change
+    }
+}
+
+fn item<K: DeserializeOwned>(id: &ObjectId, document: &Document) -> Result<Item<K>, (Origin, String)> {
+    let origin = origin(id, document);
+    let mut stored = validation::stored(&document.value);
+    let spec = stored["spec"].clone();
+    if let Some(spec) = stored.get_mut("spec").and_then(Value::as_object_mut) {
+        spec.remove("paused");
+    }
+    match serde_json::from_value(stored) {
+        Ok(object) => Ok(Item { origin, spec, object }),
+        Err(error) => Err((origin, error.to_string())),
+    }
+}
+
+fn origin(id: &ObjectId, document: &Document) -> Origin {
+    Origin { id: id.clone(), at: document.at.clone() }
+}
+
+/// Removes the objects that need an unknown variable. One that stays as it is deletes nothing.
+fn remove_unresolved(
+    old: &mut BTreeMap<ObjectId, Document>,
+    new: &mut BTreeMap<ObjectId, Document>,
+    pruning: &Pruning,
+    findings: &mut Findings,
+) {
+    let mut unresolved = BTreeMap::new();
+    for (id, document) in old.iter().chain(new.iter()) {
+        unresolved.extend(
+            document.unresolved.clone().map(|variable| (id.clone(), (origin(id, document), variable))),
+        );
+    }
+    let mut unchanged = 0;
+    for (id, (origin, variable)) in unresolved {
+        let (before, after) = (old.remove(&id), new.remove(&id));
+        let is_same =
+            before.as_ref().map(|document| &document.value) == after.as_ref().map(|document| &document.value);
+        if pruning.kept.contains(&id) || (is_same && !pruning.deleted.contains_key(&id)) {
+            unchanged += 1;
+            continue;
+        }
+        let message = format!(
+            "the value of {variable} is unknown, so the plan cannot tell what the change deletes; give it with `--var` or `--var-file`"
+        );
+        findings.add(&origin, Effect::UnknownDeletion, message);
+        new.extend(after.filter(|after| after.unresolved.is_none()).map(|after| (id, after)));
+    }
+    if unchanged > 0 {
+        output::note(&format!(
+            "note: unchanged objects that are not validated, because a variable has no value: {unchanged}"
+        ));
+    }
+}
+
+/// A second definition of an object is reported as `duplicate`.
+fn by_id(
+    documents: Vec<Document>,
+    duplicate: Effect,
+    findings: &mut Findings,
+) -> BTreeMap<ObjectId, Document> {
+    let mut all: BTreeMap<ObjectId, Document> = BTreeMap::new();
+    for mut document in documents {
+        if let Some(object) = document.value.as_object_mut() {
+            object.remove("status");
+        }
+        let id = document.id();
+        match all.entry(id) {
+            Entry::Vacant(entry) => {
+                entry.insert(document);
+            }
+            // It does not matter which of two equal objects of the base was applied.
+            Entry::Occupied(first) if duplicate != Effect::Invalid && first.get().value == document.value => {
+            }
+            Entry::Occupied(first) => {
+                let origin = Origin { id: first.key().clone(), at: document.at };
+                let message =
+                    format!("it is already defined in {}; plan each environment by itself", first.get().at);
+                findings.add(&origin, duplicate, message);
+            }
+        }
+    }
+    all
+}
+
+/// Everything that is wrong with a manifest, including the mistakes that `old` already has.
+pub(super) fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
+    let version = format!("{GROUP}/{VERSION}");
+    if manifest["apiVersion"] != version.as_str() {
+        return vec![format!("apiVersion: expected {version}")];
+    }
+    let violations = validation::validate_strictly(manifest, old.filter(|old| *old != manifest));
+    // `tidemill apply` accepts more spellings than Kubernetes, and knows how to write them for it.
+    let mut explained =
+        if violations.is_empty() { json!({"metadata": manifest["metadata"]}) } else { manifest.clone() };
+    let spelling = normalise(&mut explained);
+    let mut problems = Vec::new();
+    for violation in violations {
+        let start = format!("{}: ", violation.field);
+        let advice = spelling.notes.iter().find_map(|note| note.strip_prefix(&start));
+        let advice = advice.map(|advice| format!(" ({advice})")).unwrap_or_default();
+        problems.push(with_role(&format!("{start}{}{advice}", violation.message)));
+    }
+    if problems.is_empty() {
+        problems.extend(spelling.errors.into_iter().filter(|error| error.starts_with("metadata.")));
+    }
+    problems
+}
+
+/// What only an apply to an API server refuses: first what the change adds, and then what deserves only a warning. The repository
+/// evidently lives with a mistake that the base has too, and without a base any mistake may be an old one.
+fn apply_problems(manifest: &Value, old: Option<&Value>, has_base: bool) -> (Vec<String>, Vec<String>) {
+    let (violations, mut refusals, mut warnings) =
+        (validation::apply_violations(manifest), Vec::new(), Vec::new());
+    let known = match old {
+        Some(old) if !violations.is_empty() => validation::apply_violations(old),
+        _ => Vec::new(),
+    };
+    for violation in violations {
+        let list = if has_base && !known.contains(&violation) { &mut refusals } else { &mut warnings };
+        list.push(format!("{}: {}", violation.field, violation.message));
+    }
+    (refusals, warnings)
+}
+
+/// The rule for the keys of `spec.config` has one message for all roles. This puts the key's role into its command.
+fn with_role(problem: &str) -> String {
+    match problem.strip_prefix("spec.config: ").and_then(|key| key.split_once('.')) {
+        Some((role @ ("meta" | "bookie" | "broker"), _)) => {
+            problem.replace("`tidemill ROLE ", &format!("`tidemill {role} "))
+        }
+        _ => problem.to_owned(),
+    }
+}
