@@ -6,69 +6,23 @@ use serde_json::{Value, json};
 
 use super::{
     glob,
-    tree::{Document, items, mentions_our_api},
+    tree::{Document, items, lists, mentions_our_api},
     walk::File,
 };
 
 /// The name that `flux bootstrap` gives to the repository with Flux's own manifests, and to the Kustomization that applies them.
 pub(super) const OWN_REPOSITORY: &str = "flux-system";
 /// The fields of a spec that decide only when and how it is applied.
-const ROUTINE: [&str; 26] = [
-    "decryption",
-    "deletionPolicy",
-    "dependsOn",
-    "driftDetection",
-    "force",
-    "healthCheckExprs",
-    "healthChecks",
-    "ignoreDifferences",
-    "images",
-    "info",
-    "install",
-    "interval",
-    "maxHistory",
-    "project",
-    "prune",
-    "retryInterval",
-    "revisionHistoryLimit",
-    "rollback",
-    "secretRef",
-    "serviceAccountName",
-    "suspend",
-    "syncPolicy",
-    "test",
-    "timeout",
-    "upgrade",
-    "wait",
-];
+const ROUTINE: &str = "decryption deletionPolicy dependsOn driftDetection force healthCheckExprs \
+    healthChecks ignoreDifferences images info install interval maxHistory project prune retryInterval \
+    revisionHistoryLimit rollback secretRef serviceAccountName suspend syncPolicy test timeout upgrade \
+    wait";
 /// The fields whose effect on local manifests the plan computes.
-const FOLLOWED: [&str; 11] = [
-    "commonAnnotations",
-    "commonLabels",
-    "commonMetadata",
-    "directory",
-    "namePrefix",
-    "nameSuffix",
-    "namespace",
-    "patches",
-    "path",
-    "postBuild",
-    "targetNamespace",
-];
+const FOLLOWED: &str = "commonAnnotations commonLabels commonMetadata directory namePrefix nameSuffix \
+    namespace patches path postBuild targetNamespace";
 /// The fields whose effect a build computes. Without a build, the whole spec is compared.
-const BUILT: [&str; 11] = [
-    "buildMetadata",
-    "chart",
-    "chartRef",
-    "components",
-    "helm",
-    "ignoreMissingComponents",
-    "kustomize",
-    "releaseName",
-    "storageNamespace",
-    "values",
-    "valuesFrom",
-];
+const BUILT: &str = "buildMetadata chart chartRef components helm ignoreMissingComponents kustomize \
+    releaseName storageNamespace values valuesFrom";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tool {
@@ -97,19 +51,19 @@ pub(super) struct Source<'a> {
 }
 
 /// A copy of a map without some fields.
-fn without(map: &Value, fields: &[&str]) -> Value {
+fn without(map: &Value, fields: &str) -> Value {
     let mut map = map.as_object().cloned().unwrap_or_default();
-    map.retain(|key, value| !fields.contains(&key.as_str()) && !value.is_null());
+    map.retain(|key, value| !lists(fields, key) && !value.is_null());
     map.into()
 }
 
 fn unfollowed(map: &Value) -> Value {
-    without(&without(&essence(map), &FOLLOWED), &BUILT)
+    without(&without(&essence(map), FOLLOWED), BUILT)
 }
 
 /// The fields of a spec that decide what is applied.
 pub(super) fn essence(spec: &Value) -> Value {
-    without(spec, &ROUTINE)
+    without(spec, ROUTINE)
 }
 
 /// Whether an object has one of Argo CD's sync options, such as `Prune=false`.
@@ -182,7 +136,7 @@ impl<'a> Applier<'a> {
         let spec = self.spec();
         let sources: Vec<Value> = self.argo_sources().into_iter().map(unfollowed).collect();
         // The repository of a chart is compared through its reference.
-        let own = without(&unfollowed(spec), &["source", "sources", "destination"]);
+        let own = without(&unfollowed(spec), "source sources destination");
         json!([own, unfollowed(&spec["destination"]), sources])
     }
 

@@ -16,7 +16,7 @@ use tidemill_cli_common::error::CliError;
 
 use super::{
     blame,
-    build::{Builder, Built, Failure, Fingerprint, Job, helm::Chart},
+    build::{Builder, Built, Failure, Fingerprint, Job, Programs, helm::Chart},
     exclusions::Exclusions,
     finding::{MAX_CHARS, ObjectId, shorten},
     releases::Package,
@@ -71,18 +71,24 @@ pub(super) struct Attempts {
     pub(super) held_back: BTreeMap<ObjectId, String>,
 }
 
-/// Builds for one side.
-pub(super) struct Builds<'a> {
-    pub(super) builder: &'a mut Builder,
-    pub(super) exclusions: &'a Exclusions,
+/// Builds for all states, the base first.
+pub(super) struct Builds {
+    builder: Builder,
+    pub(super) exclusions: Exclusions,
     /// Empty while the base itself is read.
-    pub(super) base: &'a Attempts,
+    pub(super) base: Attempts,
     /// Whether a HelmRelease gets the base's chart if Flux would keep that.
     pub(super) keeps_packages: bool,
+    /// Those of the state that is being read.
     pub(super) attempts: Attempts,
 }
 
-impl Builds<'_> {
+impl Builds {
+    pub(super) fn new(programs: Programs, exclusions: Exclusions) -> Self {
+        let (base, attempts) = Default::default();
+        Self { builder: Builder::new(programs), exclusions, base, keeps_packages: false, attempts }
+    }
+
     pub(super) fn run(&mut self, target: &Target, at: &str, job: Job, line: String) -> Outcome {
         let result = self.builder.build(&job);
         let line = (!self.base.has_objects(target)).then_some(line);

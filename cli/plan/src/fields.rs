@@ -43,13 +43,10 @@ fn compare(field: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
     if old == new {
         return;
     }
-    let both = [old, new];
-    let keys: BTreeSet<&str> =
-        both.into_iter().filter_map(Value::as_object).flatten().map(|(key, _)| key.as_str()).collect();
-    let items = both.into_iter().filter_map(Value::as_array).flatten();
+    let items = [old, new].into_iter().filter_map(Value::as_array).flatten();
     let names: Option<BTreeSet<&str>> = items.map(name_of).collect();
     let known = lines.len();
-    for key in keys {
+    for key in keys(old, new) {
         compare(&format!("{field}.{key}"), &old[key], &new[key], lines);
     }
     for name in names.unwrap_or_default() {
@@ -59,6 +56,10 @@ fn compare(field: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
         return;
     }
     lines.push(difference(field, old, new));
+}
+
+pub(super) fn keys<'a>(old: &'a Value, new: &'a Value) -> BTreeSet<&'a str> {
+    [old, new].into_iter().filter_map(Value::as_object).flatten().map(|(key, _)| key.as_str()).collect()
 }
 
 pub(super) fn difference(field: &str, old: &Value, new: &Value) -> String {

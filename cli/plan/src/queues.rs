@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_cli_admin::manifest::queue_checks::{self, Problem};
+use tidemill_cli_admin::{
+    manifest::queue_checks::{self, Problem},
+    topic::changes::stored,
+};
 use tidemill_crd::{
     ConsumerGroup, Topic,
     group::GroupMode,
@@ -72,9 +75,7 @@ impl Source<'_> {
             Self::Topic { topic, is_new } => {
                 let cluster = if is_new { clusters.after(topic) } else { clusters.before(topic) };
                 // An invalid Topic has a finding of its own.
-                tidemill_cli_admin::topic::changes::stored(
-                    &topics::applied(topic, cluster).unwrap_or_default(),
-                )
+                stored(&topics::applied(topic, cluster).unwrap_or_default())
             }
         }
     }

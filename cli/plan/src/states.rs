@@ -6,8 +6,8 @@ use tidemill_cli_common::error::CliError;
 
 use super::{
     blame,
-    build::{Builder, Programs},
-    builds::{Attempts, Builds, Target},
+    build::Programs,
+    builds::{Builds, Target},
     earlier::Earlier,
     exclusions::Exclusions,
     follow,
@@ -38,61 +38,30 @@ pub(super) struct States {
     pub(super) roots: Vec<PathBuf>,
 }
 
-struct Reader {
-    builder: Builder,
-    exclusions: Exclusions,
-    base: Attempts,
-    keeps_packages: bool,
-}
-
-impl Reader {
-    fn new(programs: Programs, exclusions: Exclusions) -> Self {
-        Self { builder: Builder::new(programs), exclusions, base: Attempts::default(), keeps_packages: false }
-    }
-
-    fn read(
-        &mut self,
-        side: Side<'_>,
-        walk: &mut Walk,
-        earlier: Option<&Earlier<'_>>,
-    ) -> Result<(Tree, Attempts), CliError> {
-        let mut builds = Builds {
-            builder: &mut self.builder,
-            exclusions: &self.exclusions,
-            base: &self.base,
-            keeps_packages: self.keeps_packages,
-            attempts: Attempts::default(),
-        };
-        let tree = follow::read(side, walk, &mut builds, earlier)?;
-        builds.attempts.note_objects(&tree);
-        Ok((Tree { is_given: !side.paths.is_empty(), ..tree }, builds.attempts))
-    }
-}
-
 impl States {
     pub(super) fn read(base: Side<'_>, new: Side<'_>, programs: Programs) -> Result<Self, CliError> {
         let base_roots = follow::repositories(base);
-        let mut reader = Reader::new(programs, Exclusions::read(&base_roots)?);
-        let (base_tree, before) = reader.read(base, &mut Walk::new(base), None)?;
-        reader.base = before;
+        let mut builds = Builds::new(programs, Exclusions::read(&base_roots)?);
+        let (base_tree, before) = follow::read(base, &mut Walk::new(base), &mut builds, None)?;
+        builds.base = before;
         // A changed chart counts even if Flux holds it back, because the commit that raises its version shows no change.
         let mut walk = Walk::new(new);
-        let (mut new_tree, after) = reader.read(new, &mut walk, None)?;
-        after.check(&reader.base)?;
-        blame::name_files((&base_tree, &reader.base), (&mut new_tree, &after));
+        let (mut new_tree, after) = follow::read(new, &mut walk, &mut builds, None)?;
+        after.check(&builds.base)?;
+        blame::name_files((&base_tree, &builds.base), (&mut new_tree, &after));
         walk.is_tolerant = true;
-        reader.keeps_packages = true;
+        builds.keeps_packages = true;
         let mut others = Vec::new();
         if !after.held_back.is_empty() {
-            others.push((reader.read(new, &mut walk, None)?.0, OLD_CHART));
+            others.push((follow::read(new, &mut walk, &mut builds, None)?.0, OLD_CHART));
         }
         if let Some(earlier) = Earlier::of(&base_tree, &new_tree, [base.variables, new.variables]) {
-            others.push((reader.read(new, &mut walk, Some(&earlier))?.0, TOO_EARLY));
+            others.push((follow::read(new, &mut walk, &mut builds, Some(&earlier))?.0, TOO_EARLY));
         }
         let mut warnings = Vec::new();
         for (id, at) in &after.held_back {
             let target = Target::Source(id.clone(), 0);
-            if after.has_objects(&target) || reader.base.has_objects(&target) {
+            if after.has_objects(&target) || builds.base.has_objects(&target) {
                 let message = format!(
                     "the chart of {id} changes but keeps its version, so Flux does not apply it, and later plans \
                      assume that it has; raise the version in Chart.yaml"
@@ -102,14 +71,5 @@ impl States {
         }
         let roots = [follow::repositories(new), base_roots].concat();
         Ok(Self { base: base_tree, new: new_tree, others, warnings, roots })
-    }
-}
-
-#[cfg(test)]
-impl Tree {
-    /// Reads one side without programs.
-    pub(super) fn of(side: Side<'_>) -> Result<Self, CliError> {
-        let mut reader = Reader::new(Programs::within(Vec::new()), Exclusions::default());
-        Ok(reader.read(side, &mut Walk::new(side), None)?.0)
     }
 }

@@ -9,7 +9,7 @@ use tidemill_cli_admin::{
 use tidemill_client::v1;
 use tidemill_crd::{
     Cluster, ConsumerGroup, Topic,
-    plan::{ClusterGate, TopicAction, TopicObject, TopicPlan, plan_topic},
+    plan::{Claim, ClusterGate, TopicAction, TopicObject, TopicObserved, TopicPlan, plan_topic},
     wire,
 };
 use tidemill_topic_config::{Defaults, add_waiting_messages, deletions, predict};
@@ -62,13 +62,30 @@ fn run(
     stored: Option<&v1::TopicState>,
     deleted: bool,
 ) -> TopicPlan {
-    let claim = steps::claim();
-    let defaults = cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref());
-    let object =
-        TopicObject { topic, uid: &claim.uid, owner: &claim.owner, deleted, was_ready: true, defaults };
     let mut seen = wire::topic::observed(stored, &v1::ListTopicsResponse::default());
     seen.gate = gate;
-    plan_topic(object, &seen)
+    run_as(topic, cluster, &steps::claim(), &seen, deleted)
+}
+
+pub(super) fn run_as(
+    topic: &Topic,
+    cluster: Option<&Cluster>,
+    claim: &Claim,
+    seen: &TopicObserved,
+    deleted: bool,
+) -> TopicPlan {
+    let defaults = cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref());
+    let Claim { uid, owner } = claim;
+    plan_topic(TopicObject { topic, uid, owner, deleted, was_ready: true, defaults }, seen)
+}
+
+/// What the operator asks for when it creates the topic of a valid Topic.
+pub(super) fn desired(topic: &Topic, cluster: Option<&Cluster>) -> Option<v1::TopicWish> {
+    planned_spec(&run(topic, cluster, ClusterGate::Open, None, false))
+}
+
+pub(super) fn is_on(settings: &HashMap<String, String>, key: &str) -> bool {
+    settings.get(key).is_some_and(|value| value == "true")
 }
 
 fn claimed() -> v1::TopicState {
@@ -91,7 +108,7 @@ fn applied_with(
     cluster: Option<&Cluster>,
     former_default_ms: Option<u128>,
 ) -> Option<v1::TopicState> {
-    let spec = planned_spec(&run(topic, cluster, ClusterGate::Open, None, false))?;
+    let spec = desired(topic, cluster)?;
     let floor_ms = former_default_ms.filter(|_| !topic.spec.lifts_protection());
     let mut config = HashMap::from([
         ("cleanup.policy".to_owned(), "delete".to_owned()),
@@ -127,8 +144,7 @@ fn apply(
     let is_same = old.is_some_and(|old| {
         old.origin.id == new.origin.id && old.spec == new.spec && clusters.is_unchanged(&new.object)
     });
-    let is_protected =
-        before.as_ref().is_some_and(|before| before.config.get(TOPIC_KEY).is_some_and(|on| on == "true"));
+    let is_protected = before.as_ref().is_some_and(|before| is_on(&before.config, TOPIC_KEY));
     let former_default_ms =
         old.filter(|_| is_protected).map(|old| default_retention_ms(clusters.before(&old.object)));
     let after = if is_same { before.clone() } else { applied_with(&new.object, cluster, former_default_ms) };
@@ -286,8 +302,7 @@ fn remove(
     };
     let has_storage = |queue: &Item<ConsumerGroup>| queue.object.spec.storage.is_some();
     // Without `deleteOnAck`, nothing holds the deletion back until the queue's new spec is applied.
-    let is_own = applied(&old.object, cluster)
-        .is_some_and(|t| t.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true"));
+    let is_own = applied(&old.object, cluster).is_some_and(|t| is_on(&t.config, DELETE_ON_ACK));
     let heir = readers.of(&old.object).find(|queue| {
         let before = routes.routing.groups.old.get(&queue.origin.id);
         has_storage(queue)

@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tidemill_cli_admin::manifest::{documents, kind::Kind};
-#[cfg(test)]
-use tidemill_cli_common::error::CliError;
 
 use super::{
     builds::{Target, Unbuilt},
@@ -101,11 +99,7 @@ impl Document {
     pub(super) fn add_metadata(&mut self, common: &Value) {
         let Some(metadata) = self.value.get_mut("metadata").and_then(Value::as_object_mut) else { return };
         for field in ["labels", "annotations"] {
-            if let Some(added) = common[field].as_object() {
-                let mut all = metadata.get(field).and_then(Value::as_object).cloned().unwrap_or_default();
-                all.extend(added.clone());
-                metadata.insert(field.to_owned(), all.into());
-            }
+            merge_into(metadata, field, &common[field]);
         }
     }
 
@@ -186,18 +180,6 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// Reads new manifests without variables.
-    #[cfg(test)]
-    pub(super) fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
-        Self::of(Side {
-            paths,
-            other: &[],
-            is_base: false,
-            variables: &Variables::new(),
-            namespace: "default",
-        })
-    }
-
     /// Whether it certainly has no Tidemill objects.
     pub(super) fn is_empty(&self) -> bool {
         self.documents.is_empty() && self.unreadable.is_empty()
@@ -212,12 +194,6 @@ impl Tree {
     pub(super) fn mark_stray(&mut self) {
         self.stray_errors = std::mem::take(&mut self.unreadable);
         self.all_mut().for_each(|document| document.is_stray = true);
-    }
-
-    /// Adds the objects of a text among the new manifests.
-    #[cfg(test)]
-    pub(super) fn add_text(&mut self, file: &str, text: &str, is_strict: bool) {
-        self.add(documents::split(file, text), text, is_strict);
     }
 
     /// Adds the objects that were found in a text. Without `is_strict`, a syntax error counts only if the text mentions Tidemill.
@@ -289,6 +265,20 @@ fn is_related(value: &Value) -> bool {
 
 pub(super) fn mentions_our_api(text: &str) -> bool {
     text.contains(&format!("{}/v1", tidemill_crd::GROUP))
+}
+
+/// Adds the entries of `added`, if that is a map, to the map in a field.
+pub(super) fn merge_into(fields: &mut Map<String, Value>, field: &str, added: &Value) {
+    if let Some(added) = added.as_object() {
+        let mut all = fields.get(field).and_then(Value::as_object).cloned().unwrap_or_default();
+        all.extend(added.clone());
+        fields.insert(field.to_owned(), all.into());
+    }
+}
+
+/// Whether a list of names, which spaces separate, has this one.
+pub(super) fn lists(names: &str, name: &str) -> bool {
+    names.split_whitespace().any(|known| known == name)
 }
 
 /// The items of a value that should be a list.

@@ -15,22 +15,9 @@ const MAX_DEPTH: usize = 8;
 /// The kinds for which a chart may ask in `.Capabilities`.
 const KINDS: [&str; 7] = ["Cluster", "ConsumerGroup", "Exchange", "Mirror", "Schema", "Topic", "User"];
 /// The Helm options of Argo CD that are evaluated, or that do not change Tidemill's objects.
-const ARGO_OPTIONS: [&str; 14] = [
-    "apiVersions",
-    "ignoreMissingValueFiles",
-    "kubeVersion",
-    "namespace",
-    "parameters",
-    "passCredentials",
-    "releaseName",
-    "skipCrds",
-    "skipSchemaValidation",
-    "skipTests",
-    "valueFiles",
-    "values",
-    "valuesObject",
-    "version",
-];
+const ARGO_OPTIONS: &str = "apiVersions ignoreMissingValueFiles kubeVersion namespace parameters \
+    passCredentials releaseName skipCrds skipSchemaValidation skipTests valueFiles values valuesObject \
+    version";
 
 /// A chart, and the flags so far.
 #[derive(Clone)]
@@ -123,11 +110,9 @@ impl Chart {
                 self.inputs.forbid("the plan cannot replace the values of a packed chart");
             }
         }
+        let is_optional = chart["ignoreMissingValuesFiles"] == true;
         for file in files {
-            self.values_file(
-                &top.join(file.trim_start_matches('/')),
-                chart["ignoreMissingValuesFiles"] == true,
-            );
+            self.values_file(&top.join(file.trim_start_matches('/')), is_optional);
         }
         self
     }
@@ -159,10 +144,7 @@ impl Chart {
 
     /// As Argo CD builds it for an Application, whose source has the Helm `options`.
     pub(crate) fn job_of_argo(mut self, application: &Value, options: &Value, top: &Path) -> Job {
-        let mut fields = options.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
-        if let Some(field) = fields.find(|field| !ARGO_OPTIONS.contains(field)) {
-            self.inputs.forbid(format!("the plan does not know the Helm option {field:?}"));
-        }
+        self.inputs.allow_only(ARGO_OPTIONS, options, "Helm");
         for file in items(&options["valueFiles"]).iter().filter_map(Value::as_str) {
             // `$NAME/` stands for the root of another source, which is usually the same repository.
             let (path, is_elsewhere) = match file.split_once('/') {

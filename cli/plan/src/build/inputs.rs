@@ -8,17 +8,21 @@ use std::{
     rc::Rc,
 };
 
+use serde_json::Value;
 use tidemill_types::text::decode;
 
 use super::Layout;
-use crate::{paths, tree::mentions_our_api};
+use crate::{
+    paths,
+    tree::{lists, mentions_our_api},
+};
 
 /// Files and folders of one build.
 const MAX_PATHS: usize = 50_000;
 /// The files of one build, in bytes.
 const MAX_BYTES: usize = 64 << 20;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Inputs {
     /// The repository, without links.
     root: PathBuf,
@@ -28,8 +32,8 @@ pub(crate) struct Inputs {
     pub(super) files: BTreeMap<PathBuf, Rc<[u8]>>,
     /// The files of the repository among them, by their own paths and by those in the copy.
     pub(crate) sources: BTreeSet<PathBuf>,
-    /// Whether every file that the build refers to could be read.
-    pub(super) is_complete: bool,
+    /// Whether a file that the build refers to could not be read.
+    pub(super) is_partial: bool,
     /// The first mistake for which the program would reject them.
     pub(super) mistake: Option<String>,
     /// The first reason not to run the program.
@@ -40,17 +44,7 @@ pub(crate) struct Inputs {
 
 impl Inputs {
     pub(super) fn new(root: &Path, folder: &Path) -> Self {
-        Self {
-            root: root.to_owned(),
-            folder: folder.to_owned(),
-            files: BTreeMap::new(),
-            sources: BTreeSet::new(),
-            is_complete: true,
-            mistake: None,
-            obstacle: None,
-            paths: 0,
-            bytes: 0,
-        }
+        Self { root: root.to_owned(), folder: folder.to_owned(), ..Self::default() }
     }
 
     /// Everything in a folder, for a plugin that may read any of it.
@@ -64,9 +58,18 @@ impl Inputs {
         self.obstacle.get_or_insert_with(|| why.into());
     }
 
+    /// Forbids the build if Argo CD's options for a program have one that is not among the `known` names.
+    pub(crate) fn allow_only(&mut self, known: &str, options: &Value, program: &str) {
+        if let Some((field, _)) =
+            options.as_object().into_iter().flatten().find(|(field, _)| !lists(known, field))
+        {
+            self.forbid(format!("the plan does not know the {program} option {field:?}"));
+        }
+    }
+
     /// Forbids the build because an input is left out, which may change without the plan noticing.
     pub(super) fn leave_out(&mut self, why: String) {
-        self.is_complete = false;
+        self.is_partial = true;
         self.forbid(why);
     }
 
@@ -86,7 +89,7 @@ impl Inputs {
         let real = found.clone().unwrap_or_else(|| paths::normalise(path));
         // Git keeps a pipeline's credentials in its folder.
         if !real.strip_prefix(&self.root).is_ok_and(|inner| inner.iter().all(|name| name != ".git")) {
-            self.is_complete &= found.is_none();
+            self.is_partial |= found.is_some();
             self.forbid(format!("{} is outside the repository", self.shown(path)));
             return None;
         }

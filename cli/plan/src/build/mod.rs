@@ -67,7 +67,7 @@ impl Job {
 
     /// `None` if some of the inputs cannot be read.
     pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
-        self.inputs.is_complete.then(|| Fingerprint(self.arguments.clone(), self.inputs.layout()))
+        (!self.inputs.is_partial).then(|| Fingerprint(self.arguments.clone(), self.inputs.layout()))
     }
 }
 

@@ -6,15 +6,14 @@ mod cluster;
 mod edit;
 mod others;
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 use tidemill_types::setting::Setting;
 
 use self::edit::Edit;
 use super::{
-    fields::{difference, name_of, named},
+    fields::{difference, keys, name_of, named},
     finding::{Effect, Findings, Origin},
+    tree::lists,
 };
 
 /// What a change of a field does.
@@ -54,7 +53,7 @@ pub(super) fn of(kind: &str, path: &str) -> Option<Declared> {
     let has_path = |(parents, fields, _): &&Row| {
         let inside = |parent: &str| path.strip_prefix(parent)?.strip_prefix('.');
         let mut names = parents.split_whitespace().filter_map(inside);
-        names.any(|name| fields.split_whitespace().any(|field| field == name))
+        names.any(|name| lists(fields, name))
     };
     if let Some((_, _, declared)) = rows(kind).iter().find(has_path) {
         return Some(*declared);
@@ -80,10 +79,6 @@ pub(super) fn report(origin: &Origin, old: &Value, new: &Value, findings: &mut F
     for (effect, message, lines) in walk.found {
         findings.add(origin, effect, message.to_owned()).detail(lines);
     }
-}
-
-fn keys<'a>(old: &'a Value, new: &'a Value) -> BTreeSet<&'a str> {
-    [old, new].into_iter().filter_map(Value::as_object).flatten().map(|(key, _)| key.as_str()).collect()
 }
 
 struct Walk<'a> {

@@ -19,7 +19,7 @@ use crate::{
     walk::{self, Unit},
 };
 
-impl Follower<'_, '_> {
+impl Follower<'_> {
     /// Adds the objects of the units that no other one includes, and removes the files that they include.
     pub(super) fn build_folders(&mut self, units: Vec<Unit>) -> Result<(), CliError> {
         let mut jobs: Vec<(Job, Unit)> =

@@ -16,7 +16,7 @@ use tidemill_cli_common::error::CliError;
 use self::sources::Yield;
 use super::{
     appliers::{self, Applier, OWN_REPOSITORY, Source, Tool},
-    builds::{Builds, Target},
+    builds::{Attempts, Builds, Target},
     earlier::Earlier,
     finding::ObjectId,
     generators,
@@ -33,10 +33,10 @@ struct Named {
     tree: Tree,
 }
 
-struct Follower<'a, 'b> {
+struct Follower<'a> {
     side: Side<'a>,
     walk: &'a mut Walk,
-    builds: &'a mut Builds<'b>,
+    builds: &'a mut Builds,
     /// Set for the third state.
     earlier: Option<&'a Earlier<'a>>,
     /// The folders that may be the root of the repository, the most likely first.
@@ -59,9 +59,9 @@ struct Follower<'a, 'b> {
 pub(super) fn read(
     side: Side<'_>,
     walk: &mut Walk,
-    builds: &mut Builds<'_>,
+    builds: &mut Builds,
     earlier: Option<&Earlier<'_>>,
-) -> Result<Tree, CliError> {
+) -> Result<(Tree, Attempts), CliError> {
     walk.restart();
     let starts: Vec<PathBuf> =
         side.paths.iter().flat_map(|list| tidemill_cli_admin::manifest::folders::split(list)).collect();
@@ -89,7 +89,9 @@ pub(super) fn read(
     };
     follower.build_folders(units)?;
     follower.follow_all()?;
-    Ok(follower.finish())
+    let tree = follower.finish();
+    builds.attempts.note_objects(&tree);
+    Ok((tree, std::mem::take(&mut builds.attempts)))
 }
 
 /// The folders that may be the root of a side's repository, the most likely first.
@@ -109,7 +111,7 @@ fn appliers_of(tree: &Tree) -> impl Iterator<Item = &Document> {
     tree.related.iter().filter(|document| Applier::of(document).is_some())
 }
 
-impl Follower<'_, '_> {
+impl Follower<'_> {
     /// An applier can edit the appliers in its folder, so it comes before them.
     fn follow_all(&mut self) -> Result<(), CliError> {
         let mut found: Vec<(PathBuf, Document)> = Vec::new();
@@ -322,7 +324,7 @@ impl Follower<'_, '_> {
     }
 
     fn finish(mut self) -> Tree {
-        let mut tree = Tree::default();
+        let mut tree = Tree { is_given: !self.side.paths.is_empty(), ..Tree::default() };
         for (key, mut opaque, references) in std::mem::take(&mut self.unknown) {
             let Some(id) = opaque.applier.clone() else { continue };
             let referred = references.iter().map(|reference| {

@@ -19,23 +19,9 @@ use crate::{
 /// The fields of a Flux Kustomization that only kustomize can apply.
 const FOR_KUSTOMIZE: [&str; 4] = ["components", "namePrefix", "nameSuffix", "patches"];
 /// The `kustomize` options of Argo CD that a build evaluates, or that do not change Tidemill's objects.
-const KUSTOMIZE_OPTIONS: [&str; 15] = [
-    "commonAnnotations",
-    "commonLabels",
-    "components",
-    "forceCommonAnnotations",
-    "forceCommonLabels",
-    "ignoreMissingComponents",
-    "images",
-    "labelIncludeTemplates",
-    "labelWithoutSelector",
-    "namePrefix",
-    "nameSuffix",
-    "namespace",
-    "patches",
-    "replicas",
-    "version",
-];
+const KUSTOMIZE_OPTIONS: &str = "commonAnnotations commonLabels components forceCommonAnnotations \
+    forceCommonLabels ignoreMissingComponents images labelIncludeTemplates labelWithoutSelector namePrefix \
+    nameSuffix namespace patches replicas version";
 
 /// What the sources of an applier yield.
 #[derive(Default)]
@@ -66,7 +52,7 @@ fn source_overrides(folder: &Path, application: &str) -> Result<Vec<Value>, CliE
     Ok(found)
 }
 
-impl Follower<'_, '_> {
+impl Follower<'_> {
     pub(super) fn read_sources(
         &mut self,
         document: &Document,
@@ -159,6 +145,7 @@ impl Follower<'_, '_> {
     ) -> Result<Option<Job>, CliError> {
         let (spec, root) = (&document.value["spec"], self.repository(folder));
         let is_kustomization = build::kustomize::file_in(folder).is_some();
+        let helm = &source.entry["helm"];
         let is_set = |field: &&str| {
             let value = &spec[*field];
             !items(value).is_empty() || value.as_str().is_some_and(|text| !text.is_empty())
@@ -168,22 +155,13 @@ impl Follower<'_, '_> {
             Tool::Argo if source.entry.get("plugin").is_some() => {
                 Job::impossible(Inputs::of_plugin(&root, folder), "it needs a plugin of Argo CD")
             }
-            Tool::Argo
-                if walk::is_chart(folder) && (!is_kustomization || source.entry.get("helm").is_some()) =>
-            {
-                Chart::read(&root, folder).job_of_argo(
-                    &document.value,
-                    &source.entry["helm"],
-                    self.top(folder),
-                )
+            Tool::Argo if walk::is_chart(folder) && (!is_kustomization || !helm.is_null()) => {
+                Chart::read(&root, folder).job_of_argo(&document.value, helm, self.top(folder))
             }
             Tool::Argo if is_kustomization => {
                 let options = &source.entry["kustomize"];
                 let mut job = build::kustomize::job(&root, folder, options, &[]);
-                let mut fields = options.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
-                if let Some(field) = fields.find(|field| !KUSTOMIZE_OPTIONS.contains(field)) {
-                    job.inputs.forbid(format!("the plan does not know the kustomize option {field:?}"));
-                }
+                job.inputs.allow_only(KUSTOMIZE_OPTIONS, options, "kustomize");
                 job
             }
             Tool::Flux if !listing.units.is_empty() || FOR_KUSTOMIZE.iter().any(is_set) => {
@@ -210,18 +188,13 @@ impl Follower<'_, '_> {
     /// What Flux lists in the kustomization that it generates: files, and folders with a kustomization of their own.
     fn resources(&mut self, listing: &Listing) -> Result<Vec<PathBuf>, CliError> {
         // Flux leaves the configuration of these tools out of its artifacts.
-        const LEFT_OUT: [&str; 7] = [
-            ".sops.yaml",
-            ".flux.yaml",
-            ".gitlab-ci.yml",
-            ".travis.yml",
-            ".drone.yml",
-            ".goreleaser.yml",
-            ".appveyor.yml",
-        ];
+        const LEFT_OUT: &str =
+            ".sops.yaml .flux.yaml .gitlab-ci.yml .travis.yml .drone.yml .goreleaser.yml .appveyor.yml";
         let mut resources = Vec::new();
         for file in &listing.files {
-            if !LEFT_OUT.iter().any(|name| file.path.ends_with(name)) && !self.walk.is_ignored(&file.real)? {
+            if !LEFT_OUT.split(' ').any(|name| file.path.ends_with(name))
+                && !self.walk.is_ignored(&file.real)?
+            {
                 resources.push(file.real.clone());
             }
         }

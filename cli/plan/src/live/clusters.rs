@@ -13,7 +13,7 @@ use super::{
     observation::{Observations, Role},
     topics,
 };
-use crate::{finding::Effect, objects::Item};
+use crate::{finding::Effect, objects::Item, topics::is_on};
 
 fn broker_retention_ms(cluster: Option<&Item<Cluster>>) -> Option<u64> {
     Unit::Millis.parse(cluster?.object.spec.config.get("broker.retention-ms")?).ok()
@@ -79,7 +79,7 @@ fn follow_defaults(
     for live in comparison.state.existing().into_iter().filter(|live| !declared.contains(live.name.as_str()))
     {
         // It keeps the brokers' default, and refuses a lower one from `topicDefaults`.
-        if topics::is_on(&live.config, TOPIC_KEY) {
+        if is_on(&live.config, TOPIC_KEY) {
             continue;
         }
         let mut after = described(&live.config);

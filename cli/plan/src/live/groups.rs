@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_admin::{group::retention::expires_by_default, queue::losses};
 use tidemill_client::{Client, ClientError, ErrorCode, v1};
 use tidemill_crd::{
-    ConsumerGroup, Outcome,
+    ConsumerGroup,
     group::GroupMode,
     plan::{Claim, ClusterGate, GroupAction, GroupObject, GroupObserved, GroupSeen, GroupWish, plan_group},
     wire,
@@ -25,9 +25,11 @@ use super::{
     counts::{Measure, Part, plural},
     observation::{Observations, Role},
     state::State,
-    topics::{is_on, owner_of},
+    topics::owner_of,
 };
-use crate::{finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps};
+use crate::{
+    finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps, topics::is_on,
+};
 
 /// Groups that are described at once.
 const AT_ONCE: usize = 16;
@@ -123,14 +125,9 @@ fn apply(
     // A reset that waits for the members to leave still happens.
     let group = GroupSeen { members: 0, ..live.seen.clone() };
     let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
-    let plan = plan_group(
-        object,
-        &GroupObserved { gate: ClusterGate::Open, group: Some(group), behind: None, topics: None },
-    );
-    if plan.verdict.outcome == Outcome::Rejected {
-        let message = format!("{}: {}", plan.verdict.reason, plan.verdict.message);
-        seen.add(&new.origin, Effect::Rejected, Role::Separate(message));
-    }
+    let observed = GroupObserved { gate: ClusterGate::Open, group: Some(group), behind: None, topics: None };
+    let plan = plan_group(object, &observed);
+    seen.add_if_rejected(&new.origin, &plan.verdict);
     for action in &plan.actions {
         match (action, queue) {
             (GroupAction::Declare { wish: spec, .. }, Some(queue)) => declare_queue(new, queue, spec, seen),
@@ -168,16 +165,8 @@ fn adopted_storage(new: &Item<ConsumerGroup>, comparison: &Comparison<'_>, seen:
         Some(tidemill_crd::plan::QueueTopics { found, defaults: live.defaults(), ..Default::default() });
     let claim = steps::claim();
     let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
-    let verdict =
-        plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: None, behind: None, topics })
-            .verdict;
-    if verdict.outcome == Outcome::Rejected {
-        seen.add(
-            &new.origin,
-            Effect::Rejected,
-            Role::Separate(format!("{}: {}", verdict.reason, verdict.message)),
-        );
-    }
+    let observed = GroupObserved { gate: ClusterGate::Open, group: None, behind: None, topics };
+    seen.add_if_rejected(&new.origin, &plan_group(object, &observed).verdict);
 }
 
 /// Counts what a queue deletes in the topics that it is the first to read.
@@ -193,10 +182,6 @@ fn first_queue(new: &Item<ConsumerGroup>, state: &State, read: &BTreeSet<&String
     }
 }
 
-fn is_protected(queue: &v1::Queue) -> bool {
-    queue.settings.get(QUEUE_KEY).is_some_and(|value| value == "true")
-}
-
 fn declare_queue(new: &Item<ConsumerGroup>, queue: &v1::Queue, spec: &GroupWish, seen: &mut Observations) {
     let name = &queue.name;
     let mode = if queue.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
@@ -206,7 +191,7 @@ fn declare_queue(new: &Item<ConsumerGroup>, queue: &v1::Queue, spec: &GroupWish,
         return;
     }
     let mut deleting = losses::deletions(queue, &spec.settings.iter().collect());
-    if is_protected(queue) && spec.is_protected() && !deleting.is_empty() {
+    if is_on(&queue.settings, QUEUE_KEY) && spec.is_protected() && !deleting.is_empty() {
         let message =
             format!("DeletionProtected: {}, but the queue has deletion protection", sentence(&deleting));
         seen.add(&new.origin, Effect::Rejected, Role::Confirm(message));

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_crd::{Outcome, Verdict};
+
 use super::counts::Measure;
 use crate::finding::{Effect, Findings, ObjectId, Origin};
 
@@ -39,6 +41,16 @@ impl Observations {
         let (details, measures) = (Vec::new(), Vec::new());
         self.all.push(Observation { origin: origin.clone(), effect, role, details, measures, records: None });
         &mut self.all[index]
+    }
+
+    /// Reports a verdict with which the operator refuses an object, and returns whether it is one.
+    pub(super) fn add_if_rejected(&mut self, origin: &Origin, verdict: &Verdict) -> bool {
+        let is_rejected = verdict.outcome == Outcome::Rejected;
+        if is_rejected {
+            let message = format!("{}: {}", verdict.reason, verdict.message);
+            self.add(origin, Effect::Rejected, Role::Separate(message));
+        }
+        is_rejected
     }
 
     pub(super) fn merge(self, findings: &mut Findings) {

@@ -2,12 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use tidemill_cli_admin::manifest::topics::planned_spec;
 use tidemill_client::v1;
 use tidemill_crd::{
-    Cluster, Outcome, Topic,
-    plan::{Claim, TopicAction, TopicObject, TopicObserved, TopicPlan, owner, plan_topic},
-    wire,
+    Cluster, Topic,
+    plan::{Claim, TopicAction, owner},
 };
 use tidemill_topic_config::{Defaults, add_waiting_messages, deletions, described, predict};
 use tidemill_types::{
@@ -26,6 +24,7 @@ use crate::{
     finding::{Effect, ObjectId},
     objects::Item,
     steps,
+    topics::{self, is_on, run_as},
 };
 
 /// The settings that can come from a Cluster's `topicDefaults` and decide what is deleted.
@@ -39,23 +38,9 @@ pub(super) fn owner_of(id: &ObjectId) -> String {
     owner(&id.kind, &id.namespace, &id.name)
 }
 
-fn run(
-    topic: &Topic,
-    cluster: Option<&Cluster>,
-    claim: &Claim,
-    seen: &TopicObserved,
-    deleted: bool,
-) -> TopicPlan {
-    let defaults = cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref());
-    let object =
-        TopicObject { topic, uid: &claim.uid, owner: &claim.owner, deleted, was_ready: true, defaults };
-    plan_topic(object, seen)
-}
-
 /// The settings that the operator gives the topic of a valid Topic.
 pub(super) fn desired(topic: &Topic, cluster: Option<&Cluster>) -> Option<HashMap<String, String>> {
-    let absent = wire::topic::observed(None, &v1::ListTopicsResponse::default());
-    planned_spec(&run(topic, cluster, &steps::claim(), &absent, false)).map(|spec| spec.config)
+    topics::desired(topic, cluster).map(|spec| spec.config)
 }
 
 /// Whether the base declares topics and the cluster has none of them. It is then probably another environment.
@@ -115,10 +100,6 @@ fn absent(item: &Item<Topic>, effect: Effect, seen: &mut Observations) {
     observation.records = Some(0);
 }
 
-pub(super) fn is_on(settings: &HashMap<String, String>, key: &str) -> bool {
-    settings.get(key).is_some_and(|value| value == "true")
-}
-
 /// `earlier` has the objects of the base that declare the same topic.
 fn apply(
     comparison: &Comparison<'_>,
@@ -138,10 +119,8 @@ fn apply(
         }
         _ => Claim { owner: owner_of(&new.origin.id), ..steps::claim() },
     };
-    let plan = run(&new.object, cluster, &claim, &comparison.state.topics.of(&live.name), false);
-    if plan.verdict.outcome == Outcome::Rejected {
-        let message = format!("{}: {}", plan.verdict.reason, plan.verdict.message);
-        seen.add(&new.origin, Effect::Rejected, Role::Separate(message));
+    let plan = run_as(&new.object, cluster, &claim, &comparison.state.topics.of(&live.name), false);
+    if seen.add_if_rejected(&new.origin, &plan.verdict) {
         seen.known.insert(new.origin.id.clone());
         return;
     }
@@ -239,7 +218,7 @@ fn remove(
     if let Some(topic) = &mut state.topic {
         topic.config.remove(TOPIC_KEY);
     }
-    let plan = run(&old.object, None, &claim, &state, true);
+    let plan = run_as(&old.object, None, &claim, &state, true);
     let observation = seen.add(&old.origin, Effect::TopicDeleted, Role::Detail);
     let part = match plan.actions.first() {
         Some(TopicAction::Delete { if_empty: false, .. }) => Part::All,

@@ -174,8 +174,8 @@ fn no_program_runs_on_inputs_that_could_leave_the_repository() {
         ("configMapGenerator: [{name: a, files: [../../outside]}]", "outside the repository"),
         ("configMapGenerator: [{name: a, files: [link]}]", "outside the repository"),
         ("secretGenerator: [{name: a, envs: [../.git/config]}]", "outside the repository"),
-        ("configMapGenerator: [{name: a, Files: [../../outside]}]", "does not know"),
-        ("replacements: [{Path: ../../outside}]", "does not know"),
+        ("configMapGenerator: [{name: a, Files: [../../outside]}]", "outside the repository"),
+        ("replacements: [{file: ../../outside}]", "does not know"),
         ("Components: [other]", "unknown field"),
         ("generators: ['{apiVersion: a/v1, kind: A}']", "needs a plugin"),
         (

@@ -11,14 +11,47 @@ mod queues;
 mod third_state;
 mod warnings;
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
+use tidemill_cli_admin::manifest::documents;
+use tidemill_cli_common::error::CliError;
 
 use super::{
+    build::Programs,
+    builds::Builds,
     command::compare,
+    exclusions::Exclusions,
     finding::{Effect, Finding, Findings},
-    report,
-    tree::Tree,
+    follow, report,
+    tree::{Side, Tree},
+    variables::Variables,
+    walk::Walk,
 };
+
+impl Tree {
+    /// Reads one side without programs.
+    fn of(side: Side<'_>) -> Result<Self, CliError> {
+        let mut builds = Builds::new(Programs::within(Vec::new()), Exclusions::default());
+        Ok(follow::read(side, &mut Walk::new(side), &mut builds, None)?.0)
+    }
+
+    /// Reads new manifests without variables.
+    fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
+        Self::of(Side {
+            paths,
+            other: &[],
+            is_base: false,
+            variables: &Variables::new(),
+            namespace: "default",
+        })
+    }
+
+    /// Adds the objects of a text among the new manifests.
+    fn add_text(&mut self, file: &str, text: &str, is_strict: bool) {
+        self.add(documents::split(file, text), text, is_strict);
+    }
+}
 
 /// `id` is `NAMESPACE/NAME`. The object refers to the Cluster `data/main`.
 fn object(kind: &str, id: &str, mut spec: Value) -> Value {

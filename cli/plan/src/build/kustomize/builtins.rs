@@ -71,18 +71,6 @@ impl Lister {
         if configuration["kind"] == "HelmChartInflationGenerator" {
             return self.give_up(folder, configuration, format!("{at} has a chart, which can download"));
         }
-        for (field, value) in configuration.as_object_mut().into_iter().flatten() {
-            match field.to_ascii_lowercase().as_str() {
-                _ if !field.is_ascii() => self.unknown(at, field),
-                _ if *value == "" => {}
-                "path" | "targetfilepath" | "env" | "envs" => {
-                    each(value).for_each(|entry| self.refer(folder, entry))
-                }
-                "paths" => each(value).for_each(|entry| self.partial_object(folder, entry)),
-                "files" => each(value).for_each(|entry| self.keyed_file(folder, entry)),
-                "replacements" => each(value).for_each(|entry| self.with_path(folder, entry, at)),
-                _ => {}
-            }
-        }
+        self.entry(folder, configuration, at, true);
     }
 }

@@ -17,35 +17,18 @@ use tidemill_types::text::decode;
 use super::{Built, Inputs, Job, program::Program};
 use crate::{
     paths,
-    tree::{items, mentions_our_api},
+    tree::{items, lists, mentions_our_api, merge_into},
 };
 
 const ORIGIN: &str = "config.kubernetes.io/origin";
 /// Kustomizations within kustomizations.
 const MAX_DEPTH: usize = 64;
 /// The fields that refer to no file.
-const SELF_CONTAINED: [&str; 16] = [
-    "apiVersion",
-    "buildMetadata",
-    "commonAnnotations",
-    "commonLabels",
-    "generatorOptions",
-    "imageTags",
-    "images",
-    "kind",
-    "labels",
-    "metadata",
-    "namePrefix",
-    "nameSuffix",
-    "namespace",
-    "replicas",
-    "sortOptions",
-    "vars",
-];
-/// The fields of a patch or a replacement, other than `path`.
-const OF_PATCHES: [&str; 6] = ["options", "patch", "source", "sourceValue", "target", "targets"];
-/// The fields of a generator, other than its files.
-const OF_GENERATORS: [&str; 6] = ["behavior", "literals", "name", "namespace", "options", "type"];
+const SELF_CONTAINED: &str = "apiVersion buildMetadata commonAnnotations commonLabels generatorOptions \
+    imageTags images kind labels metadata namePrefix nameSuffix namespace replicas sortOptions vars";
+/// The fields of patches, replacements and generators that refer to no file.
+const OF_ENTRIES: &str =
+    "behavior literals name namespace options patch source sourceValue target targets type version";
 
 /// The kustomization file of a folder.
 pub(crate) fn file_in(folder: &Path) -> Option<PathBuf> {
@@ -102,11 +85,7 @@ fn edit(fields: &mut Map<String, Value>, folder: &Path, options: &Value) {
         }
     }
     for field in ["commonLabels", "commonAnnotations"] {
-        if let Some(added) = options[field].as_object() {
-            let mut all = fields.get(field).and_then(Value::as_object).cloned().unwrap_or_default();
-            all.extend(added.clone());
-            fields.insert(field.to_owned(), all.into());
-        }
+        merge_into(fields, field, &options[field]);
     }
     fields.insert("buildMetadata".to_owned(), json!(["originAnnotations"]));
 }
@@ -162,15 +141,13 @@ impl Lister {
                 }
                 "generators" | "transformers" | "validators" => self.builtins(folder, value, &at),
                 "patchesStrategicMerge" => each(value).for_each(|entry| self.partial_object(folder, entry)),
-                "patches" | "patchesJson6902" | "replacements" | "openapi" => {
-                    each(value).for_each(|entry| self.with_path(folder, entry, &at));
+                "patches" | "patchesJson6902" | "replacements" | "openapi" | "configMapGenerator"
+                | "secretGenerator" => {
+                    each(value).for_each(|entry| self.entry(folder, entry, &at, false));
                 }
-                "configMapGenerator" | "secretGenerator" => {
-                    each(value).for_each(|entry| self.generator(folder, entry, &at));
-                }
-                known if SELF_CONTAINED.contains(&known) => {}
+                known if lists(SELF_CONTAINED, known) => {}
                 "helmCharts" if items(value).iter().all(|chart| self.is_published(folder, chart)) => {
-                    *value = json!([])
+                    *value = json!([]);
                 }
                 "helmCharts" | "helmGlobals" | "helmChartInflationGenerator" => {
                     self.give_up(folder, value, format!("{at} has the field {field:?}, which can download"));
@@ -206,7 +183,9 @@ impl Lister {
 
     fn enter(&mut self, folder: &Path) {
         if self.depth >= MAX_DEPTH {
-            return self.inputs.forbid(format!("its kustomizations are nested more than {MAX_DEPTH} deep"));
+            return self
+                .inputs
+                .leave_out(format!("its kustomizations are nested more than {MAX_DEPTH} deep"));
         }
         if !self.visited.contains(folder)
             && let Some((file, fields)) = self.read(folder)
@@ -241,24 +220,21 @@ impl Lister {
         }
     }
 
-    fn with_path(&mut self, folder: &Path, entry: &mut Value, at: &str) {
+    /// Adds the files of a patch, a replacement, a generator or the configuration of a built-in transformer.
+    fn entry(&mut self, folder: &Path, entry: &mut Value, at: &str, is_builtin: bool) {
         for (field, value) in entry.as_object_mut().into_iter().flatten() {
-            match field.as_str() {
-                "path" if value.is_null() || *value == "" => {}
-                "path" => self.refer(folder, value),
-                known if known == "version" || OF_PATCHES.contains(&known) => {}
-                other => self.unknown(at, other),
-            }
-        }
-    }
-
-    fn generator(&mut self, folder: &Path, entry: &mut Value, at: &str) {
-        for (field, value) in entry.as_object_mut().into_iter().flatten() {
-            match field.as_str() {
-                "env" | "envs" => each(value).for_each(|entry| self.refer(folder, entry)),
-                "files" => each(value).for_each(|entry| self.keyed_file(folder, entry)),
-                known if OF_GENERATORS.contains(&known) => {}
-                other => self.unknown(at, other),
+            match field.to_ascii_lowercase().as_str() {
+                _ if *value == "" => {}
+                "path" | "targetfilepath" | "env" | "envs" => {
+                    each(value).for_each(|it| self.refer(folder, it))
+                }
+                "paths" => each(value).for_each(|it| self.partial_object(folder, it)),
+                "files" => each(value).for_each(|it| self.keyed_file(folder, it)),
+                "replacements" => each(value).for_each(|it| self.entry(folder, it, at, false)),
+                _ if lists(OF_ENTRIES, field) || (is_builtin && field.is_ascii()) => {}
+                _ => {
+                    self.inputs.forbid(format!("{at} has the field {field:?}, which the plan does not know"))
+                }
             }
         }
     }
@@ -270,10 +246,6 @@ impl Lister {
         let mut path = Value::from(path);
         self.refer(folder, &mut path);
         *entry = format!("{key}={}", path.as_str().unwrap_or_default()).into();
-    }
-
-    fn unknown(&mut self, at: &str, field: &str) {
-        self.inputs.forbid(format!("{at} has the field {field:?}, which the plan does not know"));
     }
 
     /// Forbids the build, and adds whatever `value` might read.
