@@ -26,6 +26,8 @@ use crate::{
 
 /// The grants of the user that does the work on a secure cluster.
 const GRANTS: [&str; 2] = ["--allow=read,write,manage:topic:*", "--allow=read:group:*"];
+/// A broker's own default. `up` would give it a quarter of that, which is too little to read ahead in a replay.
+const BROKER_MEMORY: &str = "--set=broker.memory-bytes=1GiB";
 const LOG: &str = "tidemill.log";
 
 #[derive(Clone)]
@@ -121,7 +123,7 @@ impl Tidemill {
         fs::create_dir_all(&self.place.logs)?;
         let ports = process::ports(2)?;
         let mut up = self.command();
-        up.arg("up")
+        up.args(["up", BROKER_MEMORY])
             .args(flags)
             .args(&self.flags)
             .args(self.user.map(|_| "--secure"))
