@@ -23,6 +23,9 @@ const FOR_THE_PAGE: [&str; 4] = ["page", "section", "continues", "baseline"];
 /// Compare Tidemill with other systems on this machine.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench")]
+#[command(
+    after_help = "`cargo xtask bench counts` and `cargo xtask bench compare` measure Tidemill alone. Each has its own --help."
+)]
 #[command(group = ArgGroup::new("mode").required(true).multiple(true))]
 #[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(crate) struct Args {
@@ -32,7 +35,8 @@ pub(crate) struct Args {
     /// Like --page, but only these sections, separated by commas. In `defaults`, --only and --skip choose among `live`, `wide`,
     /// `zstd and transactions` and `full speed`, and --skip can leave out `Consume`, `small syncs` and `during writes`. In `events`,
     /// they choose among `live lz4`, `full speed lz4` and `full speed plain`. In `batches`,
-    /// they choose among `steps` and `large batches`, and --skip can leave out `disk bytes`. In `network`, they choose among `low rate`
+    /// they choose among `steps` and `large batches`, and --skip can leave out `disk bytes`. In `libraries`, they choose
+    /// among `go` and `java`. In `network`, they choose among `low rate`
     /// and `full speed`, and --skip can leave out `replays`. In `paced`, they choose among `steps`, `on disk` and `on tmpfs`. In `idle`,
     /// they choose among `idle queues`, `idle partitions` and `mirrored`.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "NAME", group = "mode")]

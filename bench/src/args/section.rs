@@ -12,6 +12,9 @@ pub(crate) enum Section {
     /// The highest rate of batched writes with a p99 under 10 ms, and large batches, beside Kafka. Right after `defaults` or `events`,
     /// it uses the same warm servers.
     Batches,
+    /// Writes and replays with our Go and Java libraries, beside franz-go and Kafka's Java client on Kafka. Needs Go. Right after
+    /// `defaults`, `events` or `batches`, it uses the same warm servers.
+    Libraries,
     /// Some loads of `defaults` with 1 ms of delay between hosts. Needs root.
     Network,
     /// Writes, reads, latency and transactions beside Kafka.

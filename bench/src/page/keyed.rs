@@ -109,7 +109,7 @@ impl Write {
         as_f64(self.total() * self.record_bytes) * COPIES
     }
 
-    fn time_limit(self) -> Duration {
+    pub(super) fn time_limit(self) -> Duration {
         let rate = if self.rate == 0 { SLOWEST_RATE } else { SLOWEST_RATE.min(self.rate / 2) };
         Duration::from_secs(60 + self.records / rate)
     }

@@ -8,6 +8,7 @@ mod drain;
 mod events;
 mod idle;
 mod keyed;
+mod libraries;
 mod logs;
 mod paced;
 mod queues;
@@ -52,6 +53,7 @@ impl Section {
             Self::Defaults => ("defaults", defaults::METHOD, InTurns(defaults::TURNS)),
             Self::Events => ("events", events::METHOD, InTurns(events::TURNS)),
             Self::Batches => ("batches", batches::METHOD, InTurns(batches::TURNS)),
+            Self::Libraries => ("libraries", libraries::METHOD, InTurns(libraries::TURNS)),
             Self::Network => ("network", delayed::NETWORK, Alone(delayed::network)),
             Self::Kafka => ("kafka", logs::KAFKA, Alone(logs::kafka)),
             Self::Tls => ("tls", logs::TLS, Alone(logs::tls)),
@@ -147,14 +149,16 @@ fn write_page(args: &Args, setup: &str, dir: &Path) -> anyhow::Result<PathBuf> {
 fn check_selection(args: &Args, sections: &[Section]) -> anyhow::Result<()> {
     let has_changes = !args.set.is_empty() || !args.variant.is_empty() || args.no_kafka;
     let can_select = |section: &Section| match section {
-        Section::Defaults | Section::Events | Section::Batches | Section::Network => true,
+        Section::Defaults | Section::Events | Section::Batches | Section::Libraries | Section::Network => {
+            true
+        }
         Section::Paced | Section::Idle => !has_changes,
         _ => false,
     };
     ensure!(
         selection(args).is_none() || sections.iter().all(can_select),
-        "--variant, --set and --no-kafka apply only to the sections defaults, events, batches and network, and --only and --skip also \
-         to paced and idle"
+        "--variant, --set and --no-kafka apply only to the sections defaults, events, batches, libraries and network, and --only and \
+         --skip also to paced and idle"
     );
     Ok(())
 }
