@@ -11,6 +11,11 @@ pub(crate) struct Args {
 
 /// Builds, runs, and says whether it came to its end.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
+    // These measure the binaries that they are given, so nothing is built for them.
+    if args.args.first().is_some_and(|mode| ["counts", "compare"].contains(&mode.as_str())) {
+        let mut costs = std::process::Command::new(workspace.root().join("bench/costs/run.sh"));
+        return Ok(costs.args(&args.args).status()?.success());
+    }
     measure(workspace, &args.args)
 }
 
