@@ -3,6 +3,7 @@
 mod binaries;
 mod clients;
 mod clippy;
+mod costs;
 mod cpu;
 mod groups;
 mod job;

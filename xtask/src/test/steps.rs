@@ -8,7 +8,7 @@ use super::needs::{
     ROOT, RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{clients, clippy, libraries, lints, release_files, released, simulation, suites};
+use super::{clients, clippy, costs, libraries, lints, release_files, released, simulation, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -411,6 +411,14 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
         after: &["build"],
         run: libraries::conformance,
+    },
+    Step {
+        name: "costs",
+        about: "the syncs, bytes and round trips of each interface stay within their limits; --full runs every operation",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE],
+        after: &["build", "venv"],
+        run: costs::run,
     },
     Step {
         name: "load-balancers",
