@@ -22,8 +22,8 @@ _CODEC_BITS, _APPEND_TIME = 7, 8
 def decode_batch(place: str, base_offset: int, batch: bytes, start: int, end: int) -> Iterator[Row]:
     """Yield the records from the offset `start` to before `end`. `place` names the partition in an error.
 
-    This loop is most of a consumer's CPU time, so it reads varints of one or two bytes inline. They stay zigzag-encoded
-    until they are used: an even number is twice its value, and 1 is a length that means null.
+    This loop is most of a consumer's CPU time, so it reads most varints inline. They stay zigzag-encoded until they
+    are used: an even number is twice its value, and 1 is a length that means null.
     """
     try:
         length, magic, attributes, base_time, max_time, count = _HEADER.unpack_from(batch)
@@ -36,6 +36,8 @@ def decode_batch(place: str, base_offset: int, batch: bytes, start: int, end: in
                 at += 1
             elif (high := data[at + 1]) < 128:
                 size, at = size - 128 + (high << 7), at + 2
+            elif (top := data[at + 2]) < 128:
+                size, at = size - 128 + (high - 128 << 7) + (top << 14), at + 3
             else:
                 size, at = _varint(data, at)
             record_end = at + (size >> 1)
@@ -64,6 +66,8 @@ def decode_batch(place: str, base_offset: int, batch: bytes, start: int, end: in
                 value = data[at + 1 : (at := at + 1 + (length >> 1))]
             elif length & 129 == 128 and (high := data[at + 1]) < 128:
                 value = data[at + 2 : (at := at + 2 + (length - 128 >> 1) + (high << 6))]
+            elif length & 129 == 128 and (top := data[at + 2]) < 128:
+                value = data[at + 3 : (at := at + 3 + (length - 128 >> 1) + (high - 128 << 6) + (top << 13))]
             else:
                 value, at = _field(data, at)
 

@@ -89,6 +89,8 @@ class Call(Watched):
         """Whether the server gets no more credit until `incoming` is empty."""
         self.timer: asyncio.TimerHandle | None = None
         self._partial = bytearray()
+        self._size: int | None = None
+        """The size of the message in `_partial`, or None while that holds a prefix."""
 
     def write(self, message: bytes) -> None:
         """Send a message of a stream."""
@@ -170,7 +172,7 @@ class Call(Watched):
         metadata = tuple(_decode_metadatum(key, value) for key, value in headers if key not in _RESERVED)
         if (number := named.get("grpc-status")) is not None:
             code = _CODES.get(number, grpc.StatusCode.UNKNOWN)
-            if code is grpc.StatusCode.OK and self._partial:
+            if code is grpc.StatusCode.OK and (self._partial or self._size is not None):
                 return self.end(grpc.StatusCode.INTERNAL, "the response ended within a message")
             self.end(code, unquote(named.get("grpc-message", "")), metadata)
         elif (http := named.get(":status", "200")) != "200":
@@ -181,22 +183,20 @@ class Call(Watched):
             self.initial_metadata = metadata
             self.changed()
 
-    def receive_data(self, data: bytes) -> bool:
-        """Accept a part of the response's body, and return whether it has completed a message."""
-        buffer, completed = self._partial, False
-        buffer += data
-        while len(buffer) >= _PREFIX.size:
-            compressed, size = _PREFIX.unpack_from(buffer)
-            if compressed:
-                self.end(grpc.StatusCode.INTERNAL, "the server compressed a response, which the client did not offer")
-            elif size > MAX_MESSAGE_BYTES:
-                details = f"the response is larger than max ({size} vs. {MAX_MESSAGE_BYTES} bytes)"
-                self.end(grpc.StatusCode.RESOURCE_EXHAUSTED, details)
-            if self.status or len(buffer) < (end := _PREFIX.size + size):
+    def receive_data(self, data: memoryview) -> bool:
+        """Copy a part of the response's body, and return whether it has completed a message."""
+        completed = False
+        while not self.status:
+            missing = (_PREFIX.size if self._size is None else self._size) - len(self._partial)
+            self._partial += data[:missing]
+            if len(data) < missing:
                 break
-            self.incoming.append(bytes(memoryview(buffer)[_PREFIX.size : end]))
-            del buffer[:end]
-            completed = True
+            data, part = data[missing:], self._partial.take_bytes()
+            if self._size is None:
+                self._begin_message(part)
+            else:
+                self.incoming.append(part)
+                self._size, completed = None, True
         if completed:
             self.changed()
         return completed
@@ -206,6 +206,15 @@ class Call(Watched):
         if self.status is None:
             self.status = Status(code, details, trailers)
             self._ended()
+
+    def _begin_message(self, prefix: bytes) -> None:
+        compressed, size = _PREFIX.unpack(prefix)
+        self._size = size
+        if compressed:
+            self.end(grpc.StatusCode.INTERNAL, "the server compressed a response, which the client did not offer")
+        elif size > MAX_MESSAGE_BYTES:
+            details = f"the response is larger than max ({size} vs. {MAX_MESSAGE_BYTES} bytes)"
+            self.end(grpc.StatusCode.RESOURCE_EXHAUSTED, details)
 
     def _ended(self) -> None:
         if self.timer:

@@ -36,7 +36,7 @@ def header_frames(stream: int, headers: Iterable[tuple[str, str]]) -> bytes:
     return frames
 
 
-def unpadded(flags: int, payload: bytes) -> bytes:
+def unpadded(flags: int, payload: memoryview) -> memoryview:
     """Remove the padding of a DATA or HEADERS frame."""
     if not flags & PADDED:
         return payload

@@ -41,7 +41,7 @@ class _Stream:
     closed: bool = False
 
 
-class Link(asyncio.Protocol):
+class Link(asyncio.BufferedProtocol):
     """Carries calls until it is retired. It runs in the library's loop."""
 
     def __init__(
@@ -60,7 +60,8 @@ class Link(asyncio.Protocol):
         self.settled = asyncio.Event()
         """Set when the server's first settings have arrived, or the connection has failed."""
         self._socket: asyncio.Transport | None = None
-        self._input, self._block, self._block_start = bytearray(), bytearray(), (0, 0)
+        self._input, self._filled = memoryview(bytearray(frames.HEADER.size + MAX_FRAME_BYTES)), 0
+        self._block, self._block_start = bytearray(), (0, 0)
         self._decoder = hpack.Decoder(MAX_HEADER_BYTES)
         self._streams: dict[int, _Stream] = {}
         self._calls: dict[Call, _Stream] = {}
@@ -136,24 +137,39 @@ class Link(asyncio.Protocol):
         self._socket = None
         self._fail(str(exc or "") or "the server closed it")
 
-    def data_received(self, data: bytes) -> None:
-        """Act on each complete frame."""
-        self._heard_at, buffer = time.monotonic(), self._input
-        buffer += data
-        try:
-            while len(buffer) >= frames.HEADER.size and self.failure is None:
-                length_and_kind, flags, number = frames.HEADER.unpack_from(buffer)
-                if (length := length_and_kind >> 8) > MAX_FRAME_BYTES:
-                    raise ValueError("a frame is too large; the server may speak another protocol, or need TLS")
-                if len(buffer) < (end := frames.HEADER.size + length):
-                    break
-                payload = bytes(memoryview(buffer)[frames.HEADER.size : end])
-                del buffer[:end]
-                self._receive(length_and_kind & 0xFF, flags, number & frames.MAX_NUMBER, payload)
-        except (ValueError, struct.error, hpack.HPACKError) as error:
-            self._fail(f"invalid HTTP/2: {error}")
+    def get_buffer(self, sizehint: int) -> memoryview:
+        """Return the free part of the input buffer."""
+        return self._input[self._filled :]
 
-    def _receive(self, kind: int, flags: int, number: int, payload: bytes) -> None:
+    def buffer_updated(self, nbytes: int) -> None:
+        """Act on what has arrived, and keep the rest at the start of the input buffer."""
+        self._heard_at = time.monotonic()
+        try:
+            rest = self._receive_frames(self._input[: self._filled + nbytes])
+        except (ValueError, struct.error, hpack.HPACKError) as error:
+            return self._fail(f"invalid HTTP/2: {error}")
+        self._filled = len(rest)
+        self._input[: self._filled] = rest
+
+    def _receive_frames(self, data: memoryview) -> memoryview | bytes:
+        """Act on each complete frame, and on the start of a DATA frame. Return what the next bytes continue."""
+        while len(data) >= frames.HEADER.size and self.failure is None:
+            length_and_kind, flags, number = frames.HEADER.unpack_from(data)
+            length, kind, number = length_and_kind >> 8, length_and_kind & 0xFF, number & frames.MAX_NUMBER
+            if length > MAX_FRAME_BYTES:
+                raise ValueError("a frame is too large; the server may speak another protocol, or need TLS")
+            payload = data[frames.HEADER.size : frames.HEADER.size + length]
+            if missing := length - len(payload):
+                if kind != frames.DATA or flags & frames.PADDED:
+                    break
+                # The frame is split in two, so that its bytes need not be moved within the buffer.
+                self._receive(kind, 0, number, payload)
+                return frames.HEADER.pack(missing << 8 | kind, flags, number)
+            self._receive(kind, flags, number, payload)
+            data = data[frames.HEADER.size + length :]
+        return data if self.failure is None else b""
+
+    def _receive(self, kind: int, flags: int, number: int, payload: memoryview) -> None:
         stream = self._streams.get(number)
         if not self.settled.is_set() and kind != frames.SETTINGS:
             raise ValueError("the first frame has no settings")
@@ -188,7 +204,7 @@ class Link(asyncio.Protocol):
         elif kind == frames.PUSH_PROMISE:
             raise ValueError("the server pushed a stream")
 
-    def _receive_data(self, stream: _Stream | None, flags: int, payload: bytes) -> None:
+    def _receive_data(self, stream: _Stream | None, flags: int, payload: memoryview) -> None:
         self._received += len(payload)
         if self._received >= CONNECTION_WINDOW // 4:
             self._write(frame(frames.WINDOW_UPDATE, 0, 0, NUMBER.pack(self._received)))
@@ -205,7 +221,7 @@ class Link(asyncio.Protocol):
             stream.call.end(grpc.StatusCode.INTERNAL, "the response ended without a status")
         self._grant(stream)
 
-    def _receive_headers(self, kind: int, flags: int, number: int, payload: bytes) -> None:
+    def _receive_headers(self, kind: int, flags: int, number: int, payload: memoryview) -> None:
         if kind == frames.HEADERS:
             self._block_start = number, flags
             self._block[:] = frames.unpadded(flags, payload)[5 if flags & frames.HAS_PRIORITY else 0 :]
