@@ -7,6 +7,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import pairwise
+from unittest import mock
 
 import grpc
 import hpack
@@ -14,6 +15,7 @@ from support import TIMEOUT
 
 import tidemill
 from tidemill._transport.frames import HEADER, header_frames
+from tidemill._transport.link import Link
 
 LARGE = os.urandom(9 << 20)
 
@@ -63,6 +65,12 @@ class ChannelTest(unittest.TestCase):
         self.assertTrue(list(channel.unary_stream("/t/Repeat")(part)) == [part] * 20)
         self.assertTrue(channel.stream_unary("/t/Join")(iter([part, b"", part])) == part * 2)
         self.assertTrue(list(channel.stream_stream("/t/Each")(iter([LARGE, b"end"]))) == [LARGE, b"end"])
+
+    def test_a_read_can_end_at_any_byte(self):
+        get_buffer, messages = Link.get_buffer, [b"first", b"", LARGE[:300], b""]
+        for size in (1, 13):
+            with mock.patch.object(Link, "get_buffer", lambda link, hint, size=size: get_buffer(link, hint)[:size]):
+                self.assertEqual(list(self.serve().stream_stream("/t/Each")(iter(messages))), messages)
 
     def test_metadata_and_statuses_arrive_intact(self):
         one = self.serve().unary_unary("/t/One")
