@@ -12,7 +12,7 @@ from ._outputs import Outputs
 from ._records import Gap, Row, decode_gap, decode_row, to_record
 from ._retry import Attempts
 from ._stop import Stop, wait_for_event
-from ._stored import decode_batch
+from ._stored import StoredBatch, decode_batch
 from .v1 import messages_pb2 as pb
 
 # How many records are decoded at once for a handler of single records, or for an iterator.
@@ -20,12 +20,12 @@ CHUNK = 2000
 
 
 class _Delivery:
-    """A copy of a PartitionDelivery. The original would keep its whole response in memory."""
+    """A copy of a PartitionDelivery, except for large batches. The original would keep its whole response in memory."""
 
-    def __init__(self, topic: str, partition: int, raw: pb.PartitionDelivery) -> None:
+    def __init__(self, topic: str, partition: int, raw: pb.PartitionDelivery, first: list[StoredBatch]) -> None:
         self.offset, self.next_offset, self.arrived = raw.offset, raw.next_offset, time.monotonic()
         self.gap = decode_gap(topic, partition, raw.gap) if raw.HasField("gap") else None
-        self._batches = [(own.base_offset, own.batch) for own in raw.batches]
+        self._batches = first + [(own.base_offset, data := own.batch, 0, len(data)) for own in raw.batches]
         self._records = pb.RecordList(records=raw.records).records if raw.records else ()
         self._originals = {own.position: (own.timestamp_ms, own.offset) for own in raw.redriven}
         self.letter = copy(raw.pending_letter) if raw.HasField("pending_letter") else None
@@ -36,7 +36,7 @@ class _Delivery:
         if self._records:
             rows = (decode_row(raw) for raw in self._records if raw.offset >= start)
         else:
-            rows = chain.from_iterable(decode_batch(place, base, batch, start, end) for base, batch in self._batches)
+            rows = chain.from_iterable(decode_batch(place, batch, start, end) for batch in self._batches)
         return map(self._as_original, rows) if self._originals else rows
 
     def _as_original(self, row: Row) -> Row:
@@ -99,13 +99,16 @@ class Assignment:
     def __str__(self) -> str:
         return f"{self.topic}/{self.partition}"
 
-    def receive(self, delivery: pb.PartitionDelivery) -> None:
-        """Queue a delivery, unless the broker sent it before it knew of the last pause or back-off."""
+    def receive(self, delivery: pb.PartitionDelivery, first: list[StoredBatch]) -> None:
+        """Queue a delivery, unless the broker sent it before it knew of the last pause or back-off.
+
+        `first` has the batches that precede its own.
+        """
         self.received = max(self.received, delivery.next_offset)
         if delivery.rewinds >= self._rewinds and not self.over.is_set():
             self.isolated = delivery.isolated
             self._seeking = False
-            self._queued.append(_Delivery(self.topic, self.partition, delivery))
+            self._queued.append(_Delivery(self.topic, self.partition, delivery, first))
 
     def has_work(self) -> bool:
         """Return whether there is something to decode or to handle."""

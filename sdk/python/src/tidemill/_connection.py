@@ -7,11 +7,13 @@ import grpc
 from ._counters import Tally
 from ._credentials import Credentials
 from ._errors import Closed, Error
+from ._responses import Response, decode_response
 from ._runtime import Runtime
 from ._settings import Settings
 from ._transport.aio import Channel
 from ._transport.transport import Transport
 from .v1.admin_pb2_grpc import AdminStub
+from .v1.messages_pb2 import ConsumeStreamRequest
 from .v1.messages_pb2_grpc import MessagesStub
 from .v1.queues_pb2_grpc import QueuesStub
 
@@ -27,6 +29,9 @@ class Stubs:
         self.admin = AdminStub(channel)
         self.messages = MessagesStub(channel)
         self.queues = QueuesStub(channel)
+        self.consume_stream: grpc.aio.StreamStreamMultiCallable[ConsumeStreamRequest, Response] = channel.stream_stream(
+            "/tidemill.v1.Messages/ConsumeStream", ConsumeStreamRequest.SerializeToString, decode_response
+        )
 
 
 class Connection:

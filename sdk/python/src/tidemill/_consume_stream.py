@@ -12,6 +12,7 @@ from ._outputs import MAX_REQUEST_BYTES
 from ._records import Unreadable, decode_unreadable
 from ._retry import log, stream_closed, warn_of_recreation
 from ._stop import Stop, wait_for_event
+from ._stored import StoredBatch
 from .v1 import messages_pb2 as pb
 
 REPORT_INTERVAL = 0.08
@@ -86,10 +87,10 @@ class ConsumeStream:
             self.ended.set()
 
     async def _read(self, stubs: Stubs) -> None:
-        call = stubs.messages.ConsumeStream(self._requests())
+        call = stubs.consume_stream(self._requests())
         try:
             async for response in call:
-                self._receive(response)
+                self._receive(*response)
         finally:
             call.cancel()
 
@@ -115,7 +116,7 @@ class ConsumeStream:
         if self._leaving:
             self.send_last()
 
-    def _receive(self, response: pb.ConsumeStreamResponse) -> None:
+    def _receive(self, response: pb.ConsumeStreamResponse, batches: list[list[StoredBatch]]) -> None:
         member, assignments = self._member, self._member.assignments
         changed: dict[Assignment, None] = {}
         if not self.accepted:
@@ -130,13 +131,13 @@ class ConsumeStream:
             if raw.recreated:
                 warn_of_recreation(raw.topic)
         # The broker may not know yet that the client has released an assignment.
-        for delivery in response.deliveries:
+        for index, delivery in enumerate(response.deliveries):
             if assignment := assignments.get(delivery.assignment):
                 if delivery.dead_letter and assignment.note_dead_letter(delivery.offset):
                     log.warning("the broker has made a dead letter of %s@%d", assignment, delivery.offset)
                     if not self._start.transform:
                         self._tally.add("dead_letters")
-                assignment.receive(delivery)
+                assignment.receive(delivery, batches[index] if index < len(batches) else [])
                 changed[assignment] = None
         if response.caught_up:
             self._backlog = {assignment: assignment.received for assignment in assignments.values()}
