@@ -23,7 +23,9 @@ CONFLUENT_BENCH = Path(__file__).resolve().parents[2] / "sdk/bench/kafka/conflue
 FIRST_TIMESTAMP_MS = 1_700_000_000_000
 LOOKUP_BATCHES = 6_000
 TOPICS = 2_000
-EVENT_BYTES, EVENT_PARTITIONS = 600, 36
+EVENT_BYTES = 600
+# The partitions that one replay reads. Each has several MiB, because the broker keeps the end that it returned.
+REPLAYED_PARTITIONS = 4
 
 
 def check(error: KafkaError | None, _message: Message) -> None:
@@ -134,14 +136,14 @@ def events(count: int) -> Iterable[bytes]:
     return islice(cycle([event() for _ in range(2_000)]), count)
 
 
-def store_events(session: Session, *, topic: str, records: int, batch: int, compression: str) -> None:
+def store_events(session: Session, *, topic: str, partitions: int, records: int, batch: int, compression: str) -> None:
     """Write one batch to each partition in turn, which scatters a partition over the bookies' logs."""
-    session.client.create_topic(topic, partitions=EVENT_PARTITIONS)
+    session.client.create_topic(topic, partitions=partitions)
     settings: dict[str, str | int] = {"batch.num.messages": batch, "compression.type": compression, "linger.ms": 1_000}
     client = producer(session, settings)
     client.list_topics(topic, WAIT_LIMIT_SECONDS)
-    rounds = session.scaled(records // batch // EVENT_PARTITIONS)
-    for values in batched(events(rounds * batch * EVENT_PARTITIONS), batch * EVENT_PARTITIONS, strict=True):
+    rounds = session.scaled(records // batch // partitions)
+    for values in batched(events(rounds * batch * partitions), batch * partitions, strict=True):
         for number, value in enumerate(values):
             client.produce(topic, value, b"key-%d" % number, partition=number // batch, on_delivery=check)
         flush(client)
@@ -149,18 +151,18 @@ def store_events(session: Session, *, topic: str, records: int, batch: int, comp
 
 def replay(session: Session, *, topic: str, partitions: int) -> None:
     """Measure a whole replay of some partitions. The next call reads the next ones."""
-    first = session.turn * partitions % EVENT_PARTITIONS
+    first = session.turn * REPLAYED_PARTITIONS % partitions
     session.servers.empty_page_cache()
     with session.measure(1) as meter:
-        meter.units = session.kafka.replay(topic, range(first, first + partitions))
+        meter.units = session.kafka.replay(topic, range(first, first + REPLAYED_PARTITIONS))
     if session.cost["read_bytes"] < EVENT_BYTES / 4:
-        raise CheckError(f"the broker served the replay of {topic} from its memory instead of from the bookies")
+        raise CheckError(f"the broker served the replay of {topic} from its memory; raise --scale")
 
 
 # 26 events fill a batch of 16 KiB.
-store_plain = partial(store_events, topic="plain", records=300_000, batch=26, compression="none")
-store_lz4 = partial(store_events, topic="lz4", records=72_000, batch=1, compression="lz4")
-replay_plain = partial(replay, topic="plain", partitions=4)
+store_plain = partial(store_events, topic="plain", partitions=36, records=300_000, batch=26, compression="none")
+store_lz4 = partial(store_events, topic="lz4", partitions=12, records=72_000, batch=1, compression="lz4")
+replay_plain = partial(replay, topic="plain", partitions=36)
 
 OPERATIONS = [
     Operation("kafka/publish", partial(bulk, phase="publish")),

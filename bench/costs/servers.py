@@ -5,6 +5,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -23,6 +24,8 @@ SETTINGS = "broker.memory-bytes=1GiB,bookie.scrub-interval-ms=365d,meta.compare-
 SERIES = re.compile(r"^tidemill_(\w+)(?:\{.*\})? (\S+)$", re.MULTILINE)
 # The servers count as quiet once they use less than a tenth of a core for this many seconds.
 QUIET_SECONDS = 0.01
+# A bookie looks for segments to sort every 10 s, and starts in the third round at the latest.
+SORT_DELAY_SECONDS = 35
 
 
 def cpu_seconds(pid: int) -> float:
@@ -87,13 +90,20 @@ class Servers:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def wait_for_sorting(self) -> None:
-        """Return when the bookies have sorted what they found at their start."""
-
-        def is_sorted() -> bool:
+        """Return when the bookies have sorted what they found at their start, or what they think is worth it."""
+        rewritten, changed_at = 0, time.monotonic()
+        while True:
+            time.sleep(1)
             metrics = self.metrics()
-            return metrics["bookie_sorted_segments_total"] >= len(BOOKIES) and not metrics["bookie_unsorted_segments"]
-
-        wait_until("the bookies to sort their segments", is_sorted)
+            if metrics["bookie_rewritten_bytes_total"] != rewritten:
+                rewritten, changed_at = metrics["bookie_rewritten_bytes_total"], time.monotonic()
+            # The rewritten bytes include indexes, so they overstate the sorted share a little.
+            share = min(1, rewritten / metrics["bookie_live_bytes"])
+            if share == 1 and not metrics["bookie_unsorted_segments"]:
+                return
+            if time.monotonic() - changed_at > SORT_DELAY_SECONDS:
+                print(f"note: {self.binary} has sorted only {share:.0%} of the stored data", file=sys.stderr)
+                return
 
 
 @contextmanager
