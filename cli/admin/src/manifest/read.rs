@@ -190,6 +190,7 @@ pub(super) fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, 
     Ok(out)
 }
 
+/// The name of a file for messages, and its text. `-` stands for standard input.
 pub fn content(path: &Path) -> Result<(String, String), CliError> {
     let (name, from): (String, Box<dyn Read>) = if path == Path::new("-") {
         ("standard input".to_owned(), Box::new(std::io::stdin()))

@@ -226,14 +226,14 @@ impl Lister {
             match field.to_ascii_lowercase().as_str() {
                 _ if *value == "" => {}
                 "path" | "targetfilepath" | "env" | "envs" => {
-                    each(value).for_each(|it| self.refer(folder, it))
+                    each(value).for_each(|it| self.refer(folder, it));
                 }
                 "paths" => each(value).for_each(|it| self.partial_object(folder, it)),
                 "files" => each(value).for_each(|it| self.keyed_file(folder, it)),
                 "replacements" => each(value).for_each(|it| self.entry(folder, it, at, false)),
                 _ if lists(OF_ENTRIES, field) || (is_builtin && field.is_ascii()) => {}
                 _ => {
-                    self.inputs.forbid(format!("{at} has the field {field:?}, which the plan does not know"))
+                    self.inputs.forbid(format!("{at} has the field {field:?}, which the plan does not know"));
                 }
             }
         }
