@@ -61,7 +61,7 @@ def send(session: Session) -> None:
 def work(session: Session) -> None:
     messages = session.scaled(100)
     queue = session.fill(session.new_queue(), messages)
-    measure(session, messages, "queue", "work", queue, f"--max={messages}", "--", "true")
+    measure(session, messages, "queue", "work", queue, "--until-empty", "--", "true")
 
 
 OPERATIONS = [
