@@ -124,6 +124,11 @@ pub(crate) fn packed_entries(folder: &Path) -> Result<usize> {
     Ok(entries.len())
 }
 
+/// Whether a block below a folder holds a series of compressed batches.
+pub(crate) fn has_series(folder: &Path) -> Result<bool> {
+    Ok(blocks(folder)?.iter().any(|stored| stored.block.contents().is_series))
+}
+
 /// A block that has other blocks of its ledger before it and after it.
 pub(crate) fn inner_block(folder: &Path, ledger: u64) -> Result<StoredBlock> {
     let mut blocks = blocks(folder)?;

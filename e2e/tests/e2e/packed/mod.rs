@@ -5,7 +5,6 @@ mod damage;
 pub(crate) mod files;
 mod full;
 mod kills;
-mod levels;
 pub(crate) mod log;
 mod reads;
 pub(crate) mod scene;

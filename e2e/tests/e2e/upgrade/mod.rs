@@ -25,6 +25,7 @@ mod record;
 mod recording;
 mod restored;
 mod rolling;
+mod series;
 pub(crate) mod set;
 mod unpacked;
 mod zoned;
