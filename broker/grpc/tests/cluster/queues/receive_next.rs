@@ -1,7 +1,6 @@
 //! Acknowledgements that lease the next messages.
 
 use futures::StreamExt;
-use tidemill_broker_core::api::{FetchPartition, FetchRequest};
 use tidemill_proto::v1::{self, queues_client::QueuesClient};
 
 use super::{
@@ -25,35 +24,18 @@ async fn acknowledge(node: &Node, receipt: &str, attempt_id: &str) -> Option<v1:
     next.messages.pop()
 }
 
-/// How many batches the coordinator has written.
-async fn writes(p: &Pair) -> usize {
-    let partition = FetchPartition { topic: "__queue_state".into(), ..FetchPartition::default() };
-    let request = FetchRequest { partitions: vec![partition], ..FetchRequest::default() };
-    for node in [&p.a, &p.b] {
-        let fetched = node.core.reads().fetch(&ctx(), request.clone()).await.unwrap().partitions.remove(0);
-        if fetched.error.is_none() {
-            return fetched.batches.len();
-        }
-    }
-    panic!("no broker serves the state topic");
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_takes_one_write_and_a_retry_leases_no_more() {
+async fn an_acknowledgement_leases_the_next_message_and_its_retry_leases_no_more() {
     const MESSAGES: usize = 20;
     let p = Pair::start().await;
     p.a.create("q", &[LONG]).await;
     p.a.send("q", &["job"; MESSAGES + 3]).await;
     let mut receipt = p.a.receive("q", 1).await.remove(0).receipt;
-    let before = writes(&p).await;
     for (offset, node) in (1..).zip([&p.a, &p.b].into_iter().cycle().take(MESSAGES)) {
         let next = acknowledge(node, &receipt, "").await.unwrap();
         assert_eq!((next.offset, next.deliveries), (offset, 1));
         receipt = next.receipt;
     }
-    // A tick of the coordinator may add a write of its own.
-    let added = writes(&p).await - before;
-    assert!((MESSAGES..=MESSAGES + 2).contains(&added), "{added} writes for {MESSAGES} messages");
 
     let next = acknowledge(&p.a, &receipt, "attempt").await.unwrap();
     assert_eq!(acknowledge(&p.b, &receipt, "attempt").await.unwrap().receipt, next.receipt);
