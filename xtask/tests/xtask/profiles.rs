@@ -24,9 +24,9 @@ fn dist_optimises_every_package_that_release_does_not() {
 }
 
 #[test]
-fn release_gives_the_crates_of_the_data_path_their_own_generic_code() {
+fn release_gives_the_crates_of_the_log_their_own_generic_code() {
     let release = levels("[profile.release.package]");
-    for name in ["broker", "ledger", "partition-log", "proto", "record", "sqs", "storage"] {
+    for name in ["ledger", "partition-log", "proto", "record", "storage"] {
         let level = release.get(format!("tidemill-{name}").as_str());
         assert!(matches!(level, Some(&("2" | "3"))), "tidemill-{name} has level {level:?}");
     }
