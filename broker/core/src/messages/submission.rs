@@ -12,9 +12,6 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::{api::Record, error::RequestError, memory::Charge, metrics::usage::UsageMeter};
 
-/// Below this size, a batch costs the servers more by its number than by its bytes.
-const SMALL_BATCH_BYTES: usize = 64 << 10;
-
 /// What became of one record.
 type Outcome = Result<Option<Offset>, RequestError>;
 
@@ -51,8 +48,6 @@ pub(super) struct Batch {
     bytes: usize,
     /// That of the submissions that have one. The others are refused with them.
     pub(super) routed_over: u32,
-    /// Whether it is small, although it has taken all records that were waiting.
-    pub(super) is_sparse: bool,
 }
 
 pub(crate) fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
@@ -148,7 +143,7 @@ impl Submission {
 impl Batch {
     /// Takes records from the front of `queue`, up to `max_bytes` but at least one. `None` if the queue has none to send.
     pub(super) fn fill(queue: &mut VecDeque<Arc<Submission>>, max_bytes: usize) -> Option<Self> {
-        let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES, routed_over: 0, is_sparse: false };
+        let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES, routed_over: 0 };
         while let Some(submission) = queue.front().cloned() {
             let counts = [batch.routed_over, submission.routed_over];
             if counts[0] != counts[1] && !counts.contains(&0) {
@@ -174,12 +169,7 @@ impl Batch {
             }
             queue.pop_front();
         }
-        batch.is_sparse = queue.is_empty() && batch.bytes < SMALL_BATCH_BYTES;
         (!batch.parts.is_empty()).then_some(batch)
-    }
-
-    pub(super) fn requests(&self) -> usize {
-        self.parts.len()
     }
 
     pub(super) fn records(&self) -> usize {

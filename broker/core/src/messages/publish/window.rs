@@ -13,9 +13,6 @@ use crate::{
     routing::leaves_doubt,
 };
 
-/// With this many requests in flight, further ones are likely to arrive within a write, and to share a batch.
-const BUSY_REQUESTS: usize = 8;
-
 /// The result of one attempt: the batch's first offset, if that is known.
 pub(super) type Written = Result<Option<Offset>, RequestError>;
 
@@ -49,19 +46,12 @@ impl Window {
     ///
     /// Without a pause, the first requests of a burst would fill the window, and the others would wait for a whole write. The
     /// pause doubles with each batch in flight, up to the one that spreads a full window evenly over the time of a write.
-    ///
-    /// Many small requests would still cause five small batches in each write, of which most only wait for the bookies' next
-    /// sync. Their batches are therefore two thirds of a write apart, which leaves a client time to send its next request.
     pub(super) fn send_at(&self, queued: Instant) -> Option<Instant> {
         let Some(last) = self.sent.back() else { return Some(queued) };
         let spare = PRODUCER_BATCHES.checked_sub(self.sent.len() + 1)?;
-        let pause = self.latency / u32::try_from(PRODUCER_BATCHES << spare).unwrap_or(u32::MAX);
-        let at = queued.max(last.at) + pause;
-        let requests: usize = self.sent.iter().map(|sent| sent.batch.requests()).sum();
-        if last.batch.is_sparse && requests >= BUSY_REQUESTS {
-            return Some(at.max(last.at + self.latency * 2 / 3));
-        }
-        Some(at)
+        Some(
+            queued.max(last.at) + self.latency / u32::try_from(PRODUCER_BATCHES << spare).unwrap_or(u32::MAX),
+        )
     }
 
     pub(super) fn push(&mut self, batch: Batch, producer: ProducerFields, at: Instant) {
@@ -154,26 +144,6 @@ mod tests {
             window.send_at(now).map(|at| (at - now).as_millis())
         });
         assert_eq!(pauses, [Some(0), Some(10), Some(20), Some(40), Some(80), None]);
-    }
-
-    #[test]
-    fn only_many_small_requests_wait_for_two_thirds_of_a_write() {
-        let now = Instant::now();
-        let pause = |requests: usize, bytes: usize, max_batch: usize| {
-            let record = Record { value: Some(vec![7; bytes].into()), ..Record::default() };
-            let request =
-                |_| Arc::new(Submission::new(vec![record.clone()], Provenance::Client, Arc::default()));
-            let batch = Batch::fill(&mut (0..requests).map(request).collect(), max_batch).unwrap();
-            let mut window = Window::default();
-            window.set_latency(Duration::from_millis(600));
-            assert_eq!(window.send_at(now), Some(now));
-            window.push(batch, ProducerFields { id: 1, epoch: 0, base_sequence: 0 }, now);
-            (window.send_at(now).unwrap() - now).as_millis()
-        };
-        assert_eq!(pause(8, 100, usize::MAX), 400);
-        assert_eq!(pause(7, 100, usize::MAX), 15);
-        assert_eq!(pause(8, 10_000, usize::MAX), 15, "large batches");
-        assert_eq!(pause(100, 100, 2_000), 15, "a backlog");
     }
 
     #[test]
