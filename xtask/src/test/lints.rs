@@ -36,9 +36,6 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Checks each binary alone: the operator enables features that `cargo install` does not.
 pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
-    if !job.args.full {
-        return job.cargo(&["check", "--locked", "--package", "tidemill"]);
-    }
     SHIPPED.into_iter().try_for_each(|binary| job.cargo(&["check", "--locked", "--package", binary]))?;
     // `cargo install --git` ignores the flags in `.cargo/config.toml`. Without them, every library is checked again.
     job.exec(job.workspace.cargo(&["check", "--locked", "--package", "tidemill"]).env("RUSTFLAGS", ""))

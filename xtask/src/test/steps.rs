@@ -34,7 +34,7 @@ impl Step {
 
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
-        ["rustdoc", "bench-tests", "hosts", "nginx", "sso", "crowd"].contains(&self.name)
+        ["release-features", "rustdoc", "bench-tests", "hosts", "nginx", "sso", "crowd"].contains(&self.name)
             || ["examples-go", "examples-java", "examples-node", "release-files", "load-balancers"]
                 .contains(&self.name)
     }
@@ -206,7 +206,7 @@ pub(super) static STEPS: &[Step] = &[
     // Every other step builds with the test-only features, which would hide code that needs them by mistake.
     Step {
         name: "release-features",
-        about: "`tidemill` compiles with its own features, as in a release build; --full adds the operator",
+        about: "both binaries compile with their own features, as in a release build",
         lane: Lane::Code,
         needs: &[],
         after: &[],
