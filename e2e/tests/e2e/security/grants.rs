@@ -321,26 +321,32 @@ async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     }
     assert_eq!(names, ["orders"]);
 
-    let find = v1::FindCoordinatorRequest { group: "g".into() };
-    // The group's partition may have no owner yet.
+    let subscription = Some(v1::Subscription { topics: Vec::new(), pattern: ".*".into() });
+    let join_and_describe = async || -> Result<v1::DescribeGroupResponse> {
+        let find = with_token(&alice, v1::FindCoordinatorRequest { group: "g".into() })?;
+        let found = GroupsClient::new(brokers[0].clone()).find_coordinator(find).await?.into_inner();
+        let mut groups = GroupsClient::new(brokers[usize::from(found.name == "broker-1")].clone());
+        let join = v1::JoinGroupRequest {
+            group: "g".into(),
+            subscription: subscription.clone(),
+            ..Default::default()
+        };
+        groups.join_group(with_token(&alice, join)?).await?;
+        let describe = with_token(&secure.admin, v1::DescribeGroupRequest { group: "g".into() })?;
+        Ok(groups.describe_group(describe).await?.into_inner())
+    };
+    // The group's partition may have no owner yet, or be moving to the other broker.
     let deadline = Instant::now() + LIMIT;
-    let found = loop {
-        match GroupsClient::new(brokers[0].clone()).find_coordinator(with_token(&alice, find.clone())?).await
-        {
-            Ok(found) => break found,
-            Err(status) => ensure!(status.code() == Code::Unavailable && Instant::now() < deadline, status),
+    let member = loop {
+        match join_and_describe().await {
+            Ok(mut group) => break group.members.remove(0),
+            Err(error) => {
+                let code = error.downcast_ref::<Status>().map(Status::code);
+                let is_moving = matches!(code, Some(Code::Unavailable | Code::FailedPrecondition));
+                ensure!(is_moving && Instant::now() < deadline, error);
+            }
         }
     };
-    let mut groups = GroupsClient::new(brokers[usize::from(found.into_inner().name == "broker-1")].clone());
-    let subscription = Some(v1::Subscription { topics: Vec::new(), pattern: ".*".into() });
-    let join =
-        v1::JoinGroupRequest { group: "g".into(), subscription: subscription.clone(), ..Default::default() };
-    // The coordinator may still be taking over its partition.
-    while let Err(status) = groups.join_group(with_token(&alice, join.clone())?).await {
-        ensure!(status.code() == Code::Unavailable && Instant::now() < deadline, status);
-    }
-    let describe = with_token(&secure.admin, v1::DescribeGroupRequest { group: "g".into() })?;
-    let member = groups.describe_group(describe).await?.into_inner().members.remove(0);
     assert_eq!(member.subscription, subscription);
     assert_eq!(member.target.iter().map(|p| &p.topic).collect::<Vec<_>>(), ["orders"]);
 
