@@ -13,6 +13,7 @@ const CRDS: &str = "tidemill-crds";
 const OPERATOR: &str = "tidemill-operator";
 
 #[test]
+#[ignore = "a minute: cargo xtask e2e --full"]
 fn both_charts_are_upgraded_and_rolled_back_and_no_pod_of_a_cluster_moves() -> Result<()> {
     let namespace = Namespace::with_cluster("helm", Size::SMALL)?;
     let ns = namespace.name();

@@ -42,6 +42,7 @@ impl Shell<'_> {
 }
 
 #[test]
+#[ignore = "a minute: cargo xtask e2e --full"]
 fn the_plugin_finds_a_broker_and_keeps_pipes_and_confirmations() -> Result<()> {
     let namespace = Namespace::with_cluster("plugin", Size::SMALL)?;
     let shell = Shell { namespace: namespace.name(), folder: tempfile::tempdir()? };
