@@ -188,7 +188,7 @@ mod tests {
         full.retain(|name| !all.contains(name));
         assert_eq!(
             full.join(" "),
-            "rustdoc nginx sso bench-tests examples-go examples-java examples-node \
+            "release-features rustdoc nginx sso bench-tests examples-go examples-java examples-node \
              release-files load-balancers hosts crowd"
         );
     }
