@@ -81,7 +81,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let generated: BTreeSet<_> = services.map(|file| out.join(format!("{}.rs", file.package()))).collect();
     let methods = fds.file.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
     let unary = methods.filter(|method| !method.client_streaming() && !method.server_streaming()).count();
-    config.compile_fds(fds)?;
+    let mut messages = tonic_prost_build::Config::new();
+    // The JSON mapping finds a message by its name.
+    messages.enable_type_names();
+    config.compile_fds_with_config(fds, messages)?;
     let mut erased = 0;
     for file in generated {
         let (code, calls) = erase_unary_calls(&fs::read_to_string(&file)?);

@@ -25,6 +25,6 @@ pub use error::SchemaError;
 pub use external::external_names;
 pub use finding::{Direction, Finding};
 pub use identity::Identity;
-pub use protobuf::{JsonMapping, is_built_in};
+pub use protobuf::{Integers, JsonMapping, is_built_in};
 pub use record_names::record_names;
 pub use schema::{Format, Reference, Schema};

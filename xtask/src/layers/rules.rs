@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_broker_core_names_no_wire_protocol() {
-        let names = ["tidemill-partition-log", "tidemill-proto", "tonic", "prost-types"];
+        let names = ["tidemill-partition-log", "tidemill-proto", "tonic", "tonic-types"];
         let graph = [
             member("tidemill-broker-core", &names.map(|name| (name, Kind::Normal))),
             member("tidemill-partition-log", &[]),
@@ -197,7 +197,7 @@ mod tests {
             from: "tidemill-broker-core".to_owned(),
             package: (*name).to_owned(),
         };
-        assert_eq!(check(&graph), names[1..].iter().map(forbidden).collect::<Vec<_>>());
+        assert_eq!(check(&graph), names[2..].iter().map(forbidden).collect::<Vec<_>>());
     }
 
     #[test]

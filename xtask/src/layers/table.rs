@@ -137,8 +137,7 @@ pub(super) const GUARDS: &[Guard] = &[
 
 /// Crates that no wire protocol may leak into, with the packages that each may not depend on directly. A name also covers
 /// the packages that continue it with a dash.
-pub(super) const FORBIDDEN: &[(&str, &[&str])] =
-    &[("tidemill-broker-core", &["tonic", "prost", "tidemill-proto"])];
+pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[("tidemill-broker-core", &["tonic"])];
 
 /// Crates with the packages that each may not depend on, even indirectly.
 pub(super) const UNREACHABLE: [(&str, &[&str]); 2] = [

@@ -16,6 +16,7 @@ mod progress;
 mod queues;
 mod records;
 mod redrive_causes;
+mod render;
 mod settings;
 mod subjects;
 mod tenants;

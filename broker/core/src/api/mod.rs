@@ -1,4 +1,5 @@
-//! The arguments and results of the core's operations. They are plain data and belong to no wire protocol.
+//! The arguments and results of the core's operations. They are plain data. A result that is only displayed has no type
+//! here: it is its protobuf message.
 
 mod admin;
 mod application_name;
@@ -14,6 +15,7 @@ pub mod fifo;
 mod group_overview;
 mod groups;
 mod health;
+mod json;
 mod messages;
 mod mirror_omissions;
 mod mirror_source;
@@ -46,8 +48,8 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
-    existing::*, fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*,
-    mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, progress::*, publisher::*,
-    queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*, usage::*,
-    users::*,
+    existing::*, fetch::*, group_overview::*, groups::*, health::*, json::*, messages::*,
+    mirror_omissions::*, mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, progress::*,
+    publisher::*, queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*,
+    usage::*, users::*,
 };

@@ -4,7 +4,7 @@ use std::{collections::HashMap, error::Error, sync::LazyLock};
 
 use prost::Message;
 use prost_types::FileDescriptorSet;
-use tidemill_broker_core::RequestError;
+use tidemill_broker_core::{RequestError, api::json_mapping};
 use tidemill_proto::DESCRIPTORS;
 use tidemill_schema::JsonMapping;
 
@@ -20,7 +20,7 @@ static API: LazyLock<Result<Api, String>> = LazyLock::new(|| Api::load().map_err
 pub(super) struct Api {
     /// By their path, such as `/tidemill.v1.Queues/Send`.
     methods: HashMap<String, Method>,
-    pub(super) mapping: JsonMapping,
+    pub(super) mapping: &'static JsonMapping,
 }
 
 /// A unary method, with the full names of its messages.
@@ -43,8 +43,7 @@ impl Api {
         let mut files = FileDescriptorSet::decode(DESCRIPTORS)?;
         files.file.retain(|file| file.package() == PACKAGE);
         let mut methods = HashMap::new();
-        for file in &mut files.file {
-            file.source_code_info = None;
+        for file in &files.file {
             for service in &file.service {
                 for method in &service.method {
                     let name = format!("{}/{}", service.name(), method.name());
@@ -58,6 +57,6 @@ impl Api {
                 }
             }
         }
-        Ok(Self { methods, mapping: JsonMapping::new(files)? })
+        Ok(Self { methods, mapping: json_mapping()? })
     }
 }

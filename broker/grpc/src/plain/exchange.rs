@@ -14,6 +14,7 @@ use tidemill_broker_core::{
     listener::{MessageMeter, http::counted},
 };
 use tidemill_proto::CLUSTER_ID;
+use tidemill_schema::Integers;
 use tidemill_types::trace::TraceContext;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
@@ -112,7 +113,9 @@ impl Plain {
 
     async fn print(&self, method: &'static Method, message: Bytes) -> Result<Response<Body>, RequestError> {
         let api = Api::get()?;
-        let json = convert(message.len(), move || api.mapping.print(&method.response, &message)).await?;
+        let json =
+            convert(message.len(), move || api.mapping.print(&method.response, &message, Integers::Strings))
+                .await?;
         let json = json.map_err(|error| RequestError::internal("print the response", &error.to_string()))?;
         Ok(error::json_response(counted(self.session.memory(), json + "\n")))
     }

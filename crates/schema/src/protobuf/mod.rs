@@ -29,7 +29,7 @@ use protox::prost_reflect::FileDescriptor;
 
 pub use built_in::is_built_in;
 pub(crate) use compare::compare;
-pub use mapping::JsonMapping;
+pub use mapping::{Integers, JsonMapping};
 pub(crate) use names::message_names;
 pub(crate) use records::{framed_to_json, validate_framed};
 

@@ -9,9 +9,9 @@ use super::tables::{Field, MessageType, Shape, Tables};
 use super::well_known::{self, ANY_BYTES, ANY_TYPE, DURATION_FORM, TIMESTAMP_FORM, WellKnown};
 use super::wire::{self, Reader};
 use super::{Result, check, scalar};
-use crate::Defaults;
 use crate::data::{DataError, check_output, deeper};
 use crate::limits::MAX_JSON_VALUES;
+use crate::{Defaults, Integers};
 
 /// A group has no length, so each group around it reads it again. This many of its bytes count as a value.
 const GROUP_BYTES_PER_VALUE: usize = 128;
@@ -35,9 +35,10 @@ pub(super) fn to_json(
     message: &MessageType,
     payload: &[u8],
     defaults: Defaults,
+    integers: Integers,
     is_limited: bool,
 ) -> Result<String> {
-    let mut printer = Printer { tables, defaults, is_limited, json: String::new(), value_count: 0 };
+    let mut printer = Printer { tables, defaults, integers, is_limited, json: String::new(), value_count: 0 };
     printer.message(message, &[payload], 0)?;
     Ok(printer.json)
 }
@@ -45,6 +46,7 @@ pub(super) fn to_json(
 struct Printer<'t> {
     tables: &'t Tables,
     defaults: Defaults,
+    integers: Integers,
     /// Whether the limits on the total size and the number of values apply.
     is_limited: bool,
     json: String,
@@ -155,9 +157,12 @@ impl Printer<'_> {
     fn single(&mut self, field: &Field, values: &[&[u8]], depth: usize) -> Result<()> {
         match self.tables.message_of(field) {
             Some(message) => self.message(message, values, deeper(depth)?),
-            None => {
-                self.push(&scalar::to_json(self.tables, field, values.last().copied().unwrap_or_default())?)
-            }
+            None => self.push(&scalar::to_json(
+                self.tables,
+                field,
+                values.last().copied().unwrap_or_default(),
+                self.integers,
+            )?),
         }
     }
 
@@ -187,7 +192,7 @@ impl Printer<'_> {
             let values = self.split(entry, &[bytes])?;
             let key = match key_field.kind {
                 Type::String => wire::text(values.last(1))?.to_owned(),
-                _ => scalar::to_json(self.tables, key_field, values.last(1))?.replace('"', ""),
+                _ => scalar::to_json(self.tables, key_field, values.last(1), self.integers)?.replace('"', ""),
             };
             by_key.insert(key, values.all(2).to_vec());
         }

@@ -15,7 +15,7 @@ mod wire;
 pub(crate) use self::framed::{framed_to_json, validate_framed};
 use self::tables::MessageType;
 pub(super) use self::tables::Tables;
-use crate::{DataError, Defaults, Message};
+use crate::{DataError, Defaults, Integers, Message};
 
 type Result<T> = std::result::Result<T, DataError>;
 
@@ -66,13 +66,13 @@ impl<'a> Codec<'a> {
 
     pub(crate) fn decode(&self, payload: &[u8], defaults: Defaults) -> Result<String> {
         self.validate(payload)?;
-        decode::to_json(self.tables, self.message, payload, defaults, true)
+        decode::to_json(self.tables, self.message, payload, defaults, Integers::Strings, true)
     }
 
     /// Prints a payload that this program has encoded itself, so its size is limited already.
-    pub(crate) fn decode_own(&self, payload: &[u8]) -> Result<String> {
+    pub(crate) fn decode_own(&self, payload: &[u8], integers: Integers) -> Result<String> {
         self.validate(payload)?;
-        decode::to_json(self.tables, self.message, payload, Defaults::Show, false)
+        decode::to_json(self.tables, self.message, payload, Defaults::Show, integers, false)
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {

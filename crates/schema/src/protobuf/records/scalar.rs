@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::tables::{EnumType, Field, Tables};
 use super::{Result, list, wire};
+use crate::Integers;
 use crate::data::check_output;
 use crate::json::tokens::{Json, Kind};
 
@@ -28,10 +29,14 @@ pub(super) fn is_default(field: &Field, value: &[u8]) -> bool {
 }
 
 /// The JSON text of a value. No bytes stand for the default.
-pub(super) fn to_json(tables: &Tables, field: &Field, value: &[u8]) -> Result<String> {
+pub(super) fn to_json(tables: &Tables, field: &Field, value: &[u8], integers: Integers) -> Result<String> {
     let long = || wire::bits(field.wire_type, value);
     let short = || low_half(long());
     let unzigzag = |bits: u64| (bits >> 1).cast_signed() ^ -(bits & 1).cast_signed();
+    let wide = |n: i128| match integers {
+        Integers::NumbersWhereExact if n.abs() < 1 << f64::MANTISSA_DIGITS => n.to_string(),
+        Integers::NumbersWhereExact | Integers::Strings => format!("\"{n}\""),
+    };
     Ok(match field.kind {
         Type::String => quote(wire::text(value)?)?,
         Type::Bytes | Type::Message | Type::Group => {
@@ -42,9 +47,9 @@ pub(super) fn to_json(tables: &Tables, field: &Field, value: &[u8]) -> Result<St
         Type::Int32 | Type::Sfixed32 => short().cast_signed().to_string(),
         Type::Uint32 | Type::Fixed32 => short().to_string(),
         Type::Sint32 => unzigzag(short().into()).to_string(),
-        Type::Int64 | Type::Sfixed64 => format!("\"{}\"", long().cast_signed()),
-        Type::Uint64 | Type::Fixed64 => format!("\"{}\"", long()),
-        Type::Sint64 => format!("\"{}\"", unzigzag(long())),
+        Type::Int64 | Type::Sfixed64 => wide(long().cast_signed().into()),
+        Type::Uint64 | Type::Fixed64 => wide(long().into()),
+        Type::Sint64 => wide(unzigzag(long()).into()),
         Type::Float => float_to_json(format!("{:?}", f32::from_bits(short()))),
         Type::Double => float_to_json(format!("{:?}", f64::from_bits(long()))),
         Type::Enum => {
