@@ -43,7 +43,8 @@ install_node() {
 
 mkdir -p "$clients"
 install python "$here/requirements.txt"
-install java "$here/java/pom.xml"
+# Only one test needs the Java SDK, and a run without the long tests leaves it out.
+[[ $* == *"not ("*test_java_sdk* ]] || install java "$here/java/pom.xml"
 install node "$here/node/package-lock.json"
 
 SQS_TEST_BINARY=$(realpath -m "${TIDEMILL_BIN:-$target/debug/tidemill}") SQS_TEST_CLIENTS=$clients \

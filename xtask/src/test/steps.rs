@@ -463,7 +463,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "sqs-clients",
-        about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
+        about: "the SQS listener with the AWS SDKs for Python and JavaScript, and Celery; --full adds Java and kombu",
         lane: Lane::Either,
         needs: &[&BASH, &PYTHON, &JAVA, &NODE],
         after: &["build"],
