@@ -25,6 +25,7 @@ const WITH_VARIABLES: &str = "variables";
 const WITH_FILES: &str = "files";
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn applications_keep_working_when_a_default_cluster_is_deleted_and_applied() -> Result<()> {
     let namespace = Namespace::with("default", &manifest())?;
     let ns = namespace.name();

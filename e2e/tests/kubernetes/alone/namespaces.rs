@@ -13,6 +13,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 const TINY: Size = Size { metas: 1, bookies: 1, brokers: 1 };
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_namespace_with_backups_is_deleted_only_with_an_annotation() -> Result<()> {
     let _alone = Turn::alone()?;
     Operator::installed()?;
