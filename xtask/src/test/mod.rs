@@ -189,8 +189,8 @@ mod tests {
         full.retain(|name| !all.contains(name));
         assert_eq!(
             full.join(" "),
-            "release-features rustdoc nginx sso bench-tests examples-go examples-java examples-node \
-             release-files load-balancers hosts crowd"
+            "build-released release-features rustdoc nginx sso bench-tests examples-go examples-java \
+             examples-node release-files load-balancers released-sdk released-guides hosts crowd"
         );
     }
 

@@ -37,6 +37,7 @@ impl Step {
         ["release-features", "rustdoc", "bench-tests", "hosts", "nginx", "sso", "crowd"].contains(&self.name)
             || ["examples-go", "examples-java", "examples-node", "release-files", "load-balancers"]
                 .contains(&self.name)
+            || ["build-released", "released-sdk", "released-guides"].contains(&self.name)
     }
 }
 
