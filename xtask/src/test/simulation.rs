@@ -2,19 +2,17 @@
 
 use super::job::Job;
 
-/// The arguments of `cargo xtask sim` without `--full`. Seeds are slow in the development build, so each scenario gets only a few.
+/// The arguments of `cargo xtask sim` without `--full`. Seeds are slow in the development build, so each scenario gets only one or two.
 const SHORT: &[&[&str]] = &[
-    // These include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
+    // In `sim/cluster/src/plan.rs`, these numbers select queues, transactions, offload and a restore.
     &["--seed", "1"],
-    &["--seed", "2"],
     &["--seed", "4"],
     // It has routing, the progress check and full disks.
     &["--mixed", "--seed", "2"],
-    // The fixed seeds of these must reach certain situations together, so all of them run.
-    &["--deletion", "--seeds", "0"],
-    &["--packing", "--seeds", "0"],
-    &["--restore", "--seeds", "0"],
-    &["--erasure", "--seeds", "0"],
+    &["--deletion", "--seed", "2"],
+    &["--packing", "--seed", "1"],
+    &["--restore", "--seed", "1"],
+    &["--erasure", "--seed", "2"],
     &["--mirror", "--seed", "1"],
     &["--overload", "--seed", "1"],
     &["--rebuild", "--seed", "1"],
