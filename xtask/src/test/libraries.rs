@@ -13,6 +13,16 @@ use super::suites::{CONFORMANCE, built_binary};
 const LANGUAGES: [&str; 4] = ["go", "python", "java", "typescript"];
 /// The folder of the conformance suite's driver.
 pub(super) const SCENARIOS: &str = "e2e/tests/conformance";
+/// The scenarios that run in every language without `--full`.
+const MAIN: [&str; 7] = [
+    "access::the_variables_of_a_secret_are_enough_and_a_ca_file_wins_over_its_text",
+    "consuming::scaling_out_and_in_repeats_nothing",
+    "dead_letters::only_the_bad_record_of_a_list_becomes_a_dead_letter",
+    "faults::killed_brokers_lose_nothing_and_a_transformation_runs_exactly_once",
+    "growing::each_key_stays_in_order_when_its_topic_grows_twice",
+    "reading::compressed_and_transactional_batches_are_read_as_they_were_written",
+    "working::a_worker_keeps_to_its_concurrency_and_a_rejected_message_becomes_a_dead_letter",
+];
 
 /// Runs each library's linters, type checker and own tests.
 pub(super) fn check(job: &Job<'_>) -> anyhow::Result<()> {
@@ -26,7 +36,15 @@ pub(super) fn build(job: &Job<'_>) -> anyhow::Result<()> {
 
 pub(super) fn conformance(job: &Job<'_>) -> anyhow::Result<()> {
     build(job)?;
-    job.exec_tests(driver(job, &programs(job)?)?.args(long::skip_args(job, SCENARIOS)?))
+    let programs = programs(job)?;
+    if job.args.full {
+        return job.exec_tests(&driver(job, &programs)?);
+    }
+    let main = job.exec_tests(driver(job, &programs)?.arg("--exact").args(MAIN));
+    // Starting programs takes most of the CPU time, and Go's start fastest.
+    let mut others = driver(job, &programs)?;
+    others.env("TIDEMILL_LANGUAGES", "go").args(long::skip_args(job, SCENARIOS)?);
+    job.exec(others.args(MAIN.into_iter().flat_map(|name| ["--skip", name]))).and(main)
 }
 
 pub(super) fn load_balancers(job: &Job<'_>) -> anyhow::Result<()> {
@@ -66,4 +84,19 @@ fn run_script(job: &Job<'_>, script: &str) -> anyhow::Result<()> {
     }
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workspace::Workspace;
+
+    #[test]
+    fn every_main_scenario_exists() {
+        let folder = Workspace::find().unwrap().root().join(SCENARIOS);
+        for (module, name) in MAIN.map(|scenario| scenario.split_once("::").unwrap()) {
+            let source = fs::read_to_string(folder.join(format!("{module}.rs"))).unwrap();
+            assert!(source.contains(&format!("fn {name}(")), "{module}::{name}");
+        }
+    }
 }

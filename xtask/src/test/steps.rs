@@ -407,7 +407,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "conformance",
-        about: "the same scenarios with each of the four libraries, on clusters with faults",
+        about: "the main scenarios with each of the four libraries and the others with Go; --full runs all with each",
         lane: Lane::Clients,
         needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
         after: &["build"],
