@@ -213,6 +213,7 @@ run_in_browser() {
 }
 
 run_console() {
+    [[ ${1:-} != main ]] || export CONSOLE_MAIN_ONLY=1
     run_in_browser console.test.js
 }
 

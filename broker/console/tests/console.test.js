@@ -24,6 +24,8 @@ const HOSTILE = `<img src=x onerror="document.title='owned'">`;
 const folder = mkdtempSync(join(tmpdir(), "tidemill-console-"));
 const [processes, violations] = [[], []];
 let browser, page, cluster;
+// Declares a test that CONSOLE_MAIN_ONLY=1 leaves out. The others must not rely on what it creates.
+const further = process.env.CONSOLE_MAIN_ONLY ? test.skip : test;
 
 function start(...args) {
   const child = spawn(BINARY, args, { stdio: ["ignore", "ignore", "pipe"] });
@@ -457,7 +459,7 @@ test("a group leads to its dead letters, and gets them back", async () => {
   assert.equal(consume(), "transfer-7\n");
 });
 
-test("one partition is shifted by a count, and an ambiguous position is refused", async () => {
+further("one partition is shifted by a count, and an ambiguous position is refused", async () => {
   const committed = () => JSON.parse(cli(["group", "export", "stuck"])).offsets.map(({ offset }) => offset);
   cli(["topic", "create", "payments", "--partitions=2"]);
   for (const partition of [0, 1]) cli(["produce", "payments", `--partition=${partition}`], "paid\n".repeat(10));
@@ -486,7 +488,7 @@ test("one partition is shifted by a count, and an ambiguous position is refused"
   }
 });
 
-test("a refresh leaves the keyboard's focus where it is", async () => {
+further("a refresh leaves the keyboard's focus where it is", async () => {
   const seeFocus = (locator) => locator.and(page.locator(":focus")).waitFor();
   cli(["topic", "create", "focused", "--partitions=3"]);
   cli(["group", "reset", "focused", "--topic=focused", "--to=earliest", "--execute"]);
@@ -512,7 +514,7 @@ test("a refresh leaves the keyboard's focus where it is", async () => {
   assert.match(await page.evaluate(() => document.activeElement.textContent), /^The queue is empty/);
 });
 
-test("a search starts at the oldest record, in any partition", async () => {
+further("a search starts at the oldest record, in any partition", async () => {
   cli(["topic", "create", "wide", "--partitions=20"]);
   cli(["produce", "wide", "--partition=19"], `needle\u202e\n${"hay\n".repeat(100)}`);
   await page.goto(`${cluster.url}topics/wide`);
@@ -523,7 +525,7 @@ test("a search starts at the oldest record, in any partition", async () => {
   await see("needle\\u202e");
 });
 
-test("pages go back from the newest record of any partition, and forward again", async () => {
+further("pages go back from the newest record of any partition, and forward again", async () => {
   const anHourAgo = Date.now() - 3_600_000;
   const line = (partition, n) => `${JSON.stringify({ partition, value: `old-${n}.`, timestamp: anHourAgo + n * 1_000 })}\n`;
   cli(["topic", "create", "paged", "--partitions=20"]);
@@ -549,7 +551,7 @@ test("pages go back from the newest record of any partition, and forward again",
   await page.getByRole("button", { name: "Newer" }).and(page.locator(":focus")).waitFor();
 });
 
-test("a search shows its progress, stops, and continues to its end", async () => {
+further("a search shows its progress, stops, and continues to its end", async () => {
   cli(["topic", "create", "haystack", "--partitions=1"]);
   cli(["produce", "haystack"], "straw\n".repeat(200));
   await page.goto(`${cluster.url}topics/haystack`);
@@ -597,7 +599,7 @@ test("a search shows its progress, stops, and continues to its end", async () =>
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("open and aborted transactions are left out of pages, searches and whole records", async () => {
+further("open and aborted transactions are left out of pages, searches and whole records", async () => {
   const produce = (id, input) => cli(["produce", "ledger", `--transactional-id=${id}`], input);
   const readable = (text, count, ...flags) => cli(["consume", "ledger", `--contains=${text}`, `--max=${count}`, ...flags]);
   const values = () => page.locator("summary > code").allTextContents();
@@ -627,7 +629,7 @@ test("open and aborted transactions are left out of pages, searches and whole re
   assert.match(await (await fetch(`${cluster.url}api/record?name=ledger&partition=0&offset=100`)).text(), /no committed record/);
 });
 
-test("what is cut says so, and the whole record is shown and downloaded", async () => {
+further("what is cut says so, and the whole record is shown and downloaded", async () => {
   const value = Buffer.concat([Buffer.from("<html><script>"), Buffer.alloc(100_000, 255), Buffer.from("END-OF-VALUE")]);
   const headers = Array.from({ length: 40 }, (_, i) => ({ key: `h${i}`, value: `${"x".repeat(600)}END-OF-${i}` }));
   cli(["topic", "create", "big", "--partitions=1"]);
@@ -655,7 +657,7 @@ test("what is cut says so, and the whole record is shown and downloaded", async 
   await response.arrayBuffer();
 });
 
-test("a group is shown and reset whichever broker coordinates it", async () => {
+further("a group is shown and reset whichever broker coordinates it", async () => {
   const onePerBroker = new Map();
   for (const name of ["..", ..."abcdefghijklmnopqrstuvwxyz"]) {
     cli(["group", "reset", name, "--topic=orders", "--to=earliest", "--execute"]);
@@ -677,7 +679,7 @@ test("a group is shown and reset whichever broker coordinates it", async () => {
 
 const firstName = () => page.locator("tbody tr").first().getByRole("link");
 
-test("lists are sorted by size, rate and lag over all pages, and a topic names its readers", async () => {
+further("lists are sorted by size, rate and lag over all pages, and a topic names its readers", async () => {
   const manifest = (name) => `{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: ${name}}, spec: {clusterRef: {name: demo}, partitions: 1}}`;
   cli(["apply", "-f", "-"], Array.from({ length: 50 }, (_, i) => manifest(`sorted-${i}`)).join("\n---\n"));
   cli(["topic", "create", "sorted-z", "--partitions=1"]);
@@ -714,7 +716,7 @@ test("lists are sorted by size, rate and lag over all pages, and a topic names i
   assert.equal(cli(["topic", "list", "--search=sorted-", "--sort=name", "--reverse", "--max=1", "-o", "name"]), "sorted-z\n");
 });
 
-test("a worker is shown on its queue and among the connections until it stops", async () => {
+further("a worker is shown on its queue and among the connections until it stops", async () => {
   cli(["queue", "create", "watched"]);
   await page.goto(`${cluster.url}queues/watched`);
   await see("No open connection receives from this queue.");
@@ -730,7 +732,7 @@ test("a worker is shown on its queue and among the connections until it stops", 
   await see("No open connection receives from this queue.");
 });
 
-test("a job that keeps failing is shown with its error as text and the commands for it, and the cluster stays healthy", async () => {
+further("a job that keeps failing is shown with its error as text and the commands for it, and the cluster stays healthy", async () => {
   cli(["queue", "create", "poisoned"]);
   cli(["queue", "send", "poisoned", "job"]);
   for (let failures = 0; failures < 10; failures++) {
@@ -764,7 +766,7 @@ test("a job that keeps failing is shown with its error as text and the commands 
   cli(["queue", "delete", "poisoned", "--yes"]);
 });
 
-test("the overview shows warnings with their runbooks, and problems even without the quorum", async () => {
+further("the overview shows warnings with their runbooks, and problems even without the quorum", async () => {
   const finding = (reason) => ({ reason, message: HOSTILE, runbook: "docs/ops/full-disks.md" });
   await page.route("**/api/cluster?", async (route) => {
     const json = await (await route.fetch()).json();
@@ -781,7 +783,7 @@ test("the overview shows warnings with their runbooks, and problems even without
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("a failing record is one click from its group, and its topic shows groups and settings first", async () => {
+further("a failing record is one click from its group, and its topic shows groups and settings first", async () => {
   cli(["topic", "create", "readings", "--partitions=2"]);
   cli(["produce", "readings", "--partition=1"], "21.5\nnot a number\n22.0\n");
   cli(["group", "reset", "thermostat", "--topic=readings", "--partition=1", "--to=1", "--execute"]);
@@ -810,7 +812,7 @@ test("a failing record is one click from its group, and its topic shows groups a
   assert.equal(await page.evaluate(() => document.activeElement.name), "partition");
 });
 
-test("a group names the command that gives up its failing record, also if that record only causes crashes", async () => {
+further("a group names the command that gives up its failing record, also if that record only causes crashes", async () => {
   const name = "<b>meters</b>";
   cli(["topic", "create", "meters", "--partitions=1"]);
   cli(["group", "reset", name, "--topic=meters", "--to=earliest", "--execute"]);
@@ -836,7 +838,7 @@ test("a group names the command that gives up its failing record, also if that r
 const rowWith = (text) => page.getByRole("row").filter({ hasText: text });
 const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true }).waitFor();
 
-test("queues and exchanges are shown and found by their declared names, and a queue shows its bindings", async () => {
+further("queues and exchanges are shown and found by their declared names, and a queue shows its bindings", async () => {
   const durable = (vhost, name) => ({ vhost, name, durable: true, arguments: {} });
   const definitions = {
     queues: [durable("/", "Orders:Paid"), durable("/", "заказы"), durable("/", HOSTILE), durable("shop", "refunds")],
@@ -883,7 +885,7 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   assert.equal(cli(["queue", "list", "--vhost=shop", "-o", "name"]), "shop--refunds\n");
 });
 
-test("a queue has the same state as a group and as a topic", async () => {
+further("a queue has the same state as a group and as a topic", async () => {
   for (const [state, command] of [
     ["empty", ["create", "resting"]],
     ["waiting", ["send", "resting", "job"]],
@@ -974,7 +976,7 @@ test("records with a schema are decoded, also after their subject is deleted and
   await see("int32 cents = 1;");
 });
 
-test("a topic's schema decodes plain messages and their dead letters, and leads to its subject", async () => {
+further("a topic's schema decodes plain messages and their dead letters, and leads to its subject", async () => {
   cli(["apply", "-f", "-"], schemaManifest("stock", "units"));
   cli(["apply", "-f", "-"], `{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: stock},
     spec: {clusterRef: {name: demo}, partitions: 1, schema: {value: {subject: stock, framing: None, validation: Payload}}}}`);
@@ -990,7 +992,7 @@ test("a topic's schema decodes plain messages and their dead letters, and leads 
   await see("read-only here");
 });
 
-test("Protobuf fields that are 0 or false are shown on request", async () => {
+further("Protobuf fields that are 0 or false are shown on request", async () => {
   const version = (fields) => register("gauges-value", "PROTOBUF", `syntax = "proto3"; message Gauge { int32 level = 1; ${fields} }`);
   await version("");
   const { id } = await version("bool open = 2; optional int32 limit = 3;");
@@ -1017,7 +1019,7 @@ test("Protobuf fields that are 0 or false are shown on request", async () => {
   }
 });
 
-test("two versions of a schema are compared", async () => {
+further("two versions of a schema are compared", async () => {
   const name = "shop/parcel";
   const version = (...lines) => register(name, "PROTOBUF", ['syntax = "proto3";', "message Parcel {", ...lines, "}"].join("\n"));
   const fields = Array.from({ length: 20 }, (_, i) => `  int32 size_${i} = ${i + 10};`);
@@ -1041,7 +1043,7 @@ test("two versions of a schema are compared", async () => {
   await see("has no version 9");
 });
 
-test("policies are listed, and a queue leads to its policy", async () => {
+further("policies are listed, and a queue leads to its policy", async () => {
   cli(["queue", "create", "capped", "--partitions=1"]);
   cli(["policy", "set", HOSTILE, "^capped$", "max-length=10", "message-ttl=60000", "--apply-to=queues", "--priority=-3"]);
   cli(["policy", "set", "ceiling", "<b>", "max-length=500", "--operator", "--vhost=warehouse"]);
@@ -1057,7 +1059,7 @@ test("policies are listed, and a queue leads to its policy", async () => {
   await rowWith("ceiling").waitFor();
 });
 
-test("schemas are paged through and searched, and deleted ones are marked", async () => {
+further("schemas are paged through and searched, and deleted ones are marked", async () => {
   await Promise.all(Array.from({ length: 55 }, (_, i) => register(`many/${100 + i}`, "AVRO", '"int"')));
   await registry("DELETE", "many/154", "");
   await page.goto(`${cluster.url}schemas?search=many`);
@@ -1071,7 +1073,7 @@ test("schemas are paged through and searched, and deleted ones are marked", asyn
   await see("has no version 9");
 });
 
-test("the console works under a proxy's sub-path", async (t) => {
+further("the console works under a proxy's sub-path", async (t) => {
   const [prefix, outside] = ["/tools/tidemill", []];
   const proxy = createServer((incoming, response) => {
     if (!incoming.url.startsWith(`${prefix}/`)) {
@@ -1108,7 +1110,7 @@ test("the console works under a proxy's sub-path", async (t) => {
   assert.deepEqual(outside, []);
 });
 
-test("connections show Kafka's client id and AMQP's connection name", async (t) => {
+further("connections show Kafka's client id and AMQP's connection name", async (t) => {
   const number = (size, n) => Buffer.from(n.toString(16).padStart(2 * size, "0"), "hex");
   const sized = (size, ...parts) => {
     const data = Buffer.concat(parts.map((part) => Buffer.from(part)));
@@ -1141,7 +1143,7 @@ test("connections show Kafka's client id and AMQP's connection name", async (t) 
   assert.equal(JSON.parse(cli(["stats", "connections", "--search=onerror", "-o", "json"]))[0].name, HOSTILE);
 });
 
-test("tenants show what they use of their limits", async () => {
+further("tenants show what they use of their limits", async () => {
   await page.goto(`${cluster.url}tenants`);
   await see("There are no tenants yet.");
   cli(["tenant", "set", "acme", "--names=acme-*", "--max-partitions=2", "--max-stored-bytes=1GiB"]);
@@ -1168,7 +1170,7 @@ test("tenants show what they use of their limits", async () => {
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("the trends and the charts of backlog and lag show the time before the page was opened", async () => {
+further("the trends and the charts of backlog and lag show the time before the page was opened", async () => {
   cli(["queue", "create", "earlier", "--partitions=1"]);
   cli(["queue", "send", "earlier"], "job\n".repeat(7));
   cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=earliest", "--execute"]);
@@ -1201,7 +1203,7 @@ test("the trends and the charts of backlog and lag show the time before the page
   }
 });
 
-test("sorting and searches are in the URL", async () => {
+further("sorting and searches are in the URL", async () => {
   cli(["topic", "create", "linked-a", "--partitions=2"]);
   cli(["topic", "create", "linked-b", "--partitions=1"]);
   cli(["produce", "linked-b"], "needle\nhay\n");
@@ -1222,7 +1224,7 @@ test("sorting and searches are in the URL", async () => {
   await see("Showing 1 record from 1 partition, newest first. The search is complete: 2 records scanned.");
 });
 
-test("numbers are aligned right, and a long name leaves all columns in view", async () => {
+further("numbers are aligned right, and a long name leaves all columns in view", async () => {
   const name = `long${"W".repeat(200)}`;
   cli(["queue", "create", name, "--partitions=1"]);
   for (const [kind, column] of [["topics", 1], ["queues", 3]]) {
@@ -1237,7 +1239,7 @@ test("numbers are aligned right, and a long name leaves all columns in view", as
   }
 });
 
-test("a tombstone does not look like the text null", async () => {
+further("a tombstone does not look like the text null", async () => {
   cli(["topic", "create", "erased", "--partitions=1"]);
   cli(["produce", "erased", "--json"], '{"key":"a","value":"null"}\n{"key":"b","value":null}\n');
   await page.goto(`${cluster.url}topics/erased`);
@@ -1247,7 +1249,7 @@ test("a tombstone does not look like the text null", async () => {
   await screenshot("tombstone");
 });
 
-test("a broker whose figures are missing is named", async () => {
+further("a broker whose figures are missing is named", async () => {
   await page.route("**/api/topics?*", async (route) => {
     const json = await (await route.fetch()).json();
     await route.fulfill({ json: { ...json, missing: [{ name: "broker-9", reason: "it is busy" }], rows: [{ ...json.rows[0], partitions: 2, measured: 1, storedBytes: 2_048 }] } });
@@ -1258,7 +1260,7 @@ test("a broker whose figures are missing is named", async () => {
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("the overview shows disk use, and does not wait for it", async () => {
+further("the overview shows disk use, and does not wait for it", async () => {
   let release;
   const released = new Promise((resolve) => { release = resolve; });
   const { bookies } = await (await fetch(`${cluster.url}api/cluster`)).json();
@@ -1275,7 +1277,7 @@ test("the overview shows disk use, and does not wait for it", async () => {
   await page.unrouteAll({ behavior: "wait" });
 });
 
-test("the table of bookies fits a window of 1,280 pixels", async () => {
+further("the table of bookies fits a window of 1,280 pixels", async () => {
   await page.route("**/api/cluster?", async (route) => {
     const json = await (await route.fetch()).json();
     const bookies = json.bookies.map((bookie, i) => ({ ...bookie, name: `production-eu-bookie-${i}`, state: "ro", load: 123_456 }));
@@ -1302,7 +1304,7 @@ async function takePicture(path) {
   for (const load of loads) load.kill("SIGKILL");
 }
 
-test("the overview shows the traffic from before it was opened, also in a narrow, dark window", async () => {
+further("the overview shows the traffic from before it was opened, also in a narrow, dark window", async () => {
   await page.goto(cluster.url);
   const load = start(`--server=${cluster.server}`, "admin", "bench", "produce", "--rate=500", "--duration=5m");
   load.stderr.resume();
@@ -1350,7 +1352,7 @@ test("actions are off unless enabled, and what a manifest owns says so", async (
   assert.match(await page.evaluate(send), /actions are off/);
 });
 
-test("a frozen bookie shows its last reported free space, and the others their disk use", async () => {
+further("a frozen bookie shows its last reported free space, and the others their disk use", async () => {
   const pid = Number(readFileSync(join(folder, "processes", "pids", "bookie-1.pid"), "utf8"));
   process.kill(pid, "SIGSTOP");
   try {
@@ -1365,7 +1367,7 @@ test("a frozen bookie shows its last reported free space, and the others their d
   await meter("bookie-1").waitFor();
 });
 
-test("a mirror shows its topics, its lag, and a source that is gone", async () => {
+further("a mirror shows its topics, its lag, and a source that is gone", async () => {
   const small = ["--bookies=1", "--set=broker.internal-partitions=2"];
   const source = await up("source", ...small, "--kafka=127.0.0.1:0");
   cluster = source;

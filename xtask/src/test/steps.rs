@@ -275,7 +275,7 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &NODE, &super::needs::CHROMIUM],
         after: &["build"],
-        run: |job| job.examples(&["console"]),
+        run: |job| job.examples(if job.args.full { &["console"] } else { &["console", "main"] }),
     },
     Step {
         name: "monitoring",
