@@ -42,6 +42,8 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Waiting {
     hello: Option<Identity>,
+    /// Sent with `hello`.
+    max_entry_bytes: u64,
     results: Vec<AddResult>,
     error: Option<Status>,
 }
@@ -68,8 +70,11 @@ pub(crate) fn acks() -> (Acks, AckStream) {
 
 impl Acks {
     /// The opening answer.
-    pub(crate) fn hello(&self, identity: Identity) {
-        self.shared.waiting.lock().hello = Some(identity);
+    pub(crate) fn hello(&self, identity: Identity, max_entry_bytes: usize) {
+        let mut waiting = self.shared.waiting.lock();
+        waiting.hello = Some(identity);
+        waiting.max_entry_bytes = max_entry_bytes as u64;
+        drop(waiting);
         self.shared.waker.wake();
     }
 
@@ -143,9 +148,10 @@ impl Stream for AckStream {
             let n = waiting.results.len().min(RESULTS_PER_MESSAGE);
             let rest = waiting.results.split_off(n);
             let results = std::mem::replace(&mut waiting.results, rest);
+            let max_entry_bytes = std::mem::take(&mut waiting.max_entry_bytes);
             drop(waiting);
             self.shared.drained.notify_one();
-            return Poll::Ready(Some(Ok(AddResponse { hello, results })));
+            return Poll::Ready(Some(Ok(AddResponse { hello, results, max_entry_bytes })));
         }
         let error = if ended { waiting.error.take() } else { None };
         drop(waiting);
@@ -180,12 +186,13 @@ mod tests {
     #[tokio::test]
     async fn answers_share_messages_and_the_stream_ends_after_the_last() {
         let (acks, mut stream) = acks();
-        acks.hello(Identity::default());
+        acks.hello(Identity::default(), 4_096);
         acks.put(vec![result(1)]);
         acks.open(2);
         acks.end();
         let first = stream.next().await.unwrap().unwrap();
         assert!(first.hello.is_some() && first.results.len() == 1);
+        assert_eq!(first.max_entry_bytes, 4_096);
         assert!(stream.next().now_or_never().is_none(), "two adds are open");
         acks.put_opened(vec![result(2)]);
         acks.put_opened(vec![result(3)]);

@@ -120,7 +120,7 @@ impl Reader {
                 Ok(Some(m)) => {
                     if let Some(named) = m.hello {
                         if hello.is_none() {
-                            self.acks.hello(self.core.identity());
+                            self.acks.hello(self.core.identity(), self.core.config.max_entry_bytes);
                         }
                         hello = Some(named);
                     }

@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use crate::{
     CompactionCounters, Failures, LogMemory, PartitionLogConfig, QueueProgress,
     cache::TailCache,
-    envelope::TopicStamp,
+    envelope::{DATA_OVERHEAD, TopicStamp},
     failures::LogId,
     partition::{ChainLocks, ErasureProgress, MergeProgress},
     retention::Rule,
@@ -133,6 +133,16 @@ pub struct LogContext {
 }
 
 impl LogContext {
+    /// The most bytes of batches that the bookies accept in one entry.
+    pub(crate) fn max_stored_bytes(&self) -> usize {
+        self.ledgers.max_entry_bytes().saturating_sub(DATA_OVERHEAD)
+    }
+
+    /// The most bytes of an entry that several requests share.
+    pub(crate) fn coalesce_bytes(&self) -> usize {
+        self.config.coalesce_bytes.min(self.max_stored_bytes())
+    }
+
     /// Bundles the parts and makes the memory budgets of `config`.
     #[must_use]
     pub fn new(

@@ -78,6 +78,16 @@ pub enum ProduceError {
         /// The limit.
         max: usize,
     },
+    /// The batches of a call do not fit into an entry of a bookie.
+    #[error(
+        "{bytes} bytes exceed the {max} bytes that the bookies' max-entry-bytes allows; send smaller batches, or raise it"
+    )]
+    TooLargeForBookies {
+        /// Bytes.
+        bytes: usize,
+        /// The limit.
+        max: usize,
+    },
     /// The disks of so many bookies are full that no ack quorum is left, and stayed so.
     #[error("the bookies' disks are full: fewer than the required {ack_quorum} bookies are writable")]
     DiskFull {
@@ -124,7 +134,7 @@ impl ProduceError {
             Self::DuplicateSequence => ErrorCode::DuplicateSequence,
             Self::Rebatched | Self::Empty => ErrorCode::InvalidArgument,
             Self::Transactional => ErrorCode::InvalidTransactionState,
-            Self::TooLarge { .. } => ErrorCode::MessageTooLarge,
+            Self::TooLarge { .. } | Self::TooLargeForBookies { .. } => ErrorCode::MessageTooLarge,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
             Self::Full { .. } | Self::ReadOnly(_) | Self::NotDuplicate => ErrorCode::WrongState,
             Self::Overloaded { .. } => ErrorCode::Overloaded,

@@ -239,6 +239,13 @@ impl LedgerClient {
         reach
     }
 
+    /// The size of the largest entry that every bookie accepts, of those that this process has connected to. A larger one may never
+    /// be acknowledged.
+    #[must_use]
+    pub fn max_entry_bytes(&self) -> usize {
+        self.shared.max_entry_bytes.load(Ordering::Relaxed)
+    }
+
     /// The bookies for which a write of this process has waited for 10 seconds or more.
     #[must_use]
     pub fn overdue_bookies(&self) -> Vec<BookieId> {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
-    sync::atomic::AtomicU64,
+    sync::atomic::{AtomicU64, AtomicUsize},
     time::Duration,
 };
 
@@ -129,6 +129,8 @@ pub(crate) struct Link {
     pub(crate) backlog: AtomicU64,
     /// Counts the messages in which the bookie has confirmed an add.
     pub(crate) confirmations: AtomicU64,
+    /// The largest entry that the bookie accepted when it was last connected, or `usize::MAX`.
+    pub(crate) max_entry_bytes: AtomicUsize,
     /// Ends its task.
     pub(crate) stop: CancellationToken,
 }
@@ -151,6 +153,7 @@ impl Link {
             health: Mutex::new(Health::new(shared.health_config(), shared.now())),
             backlog: AtomicU64::new(0),
             confirmations: AtomicU64::new(0),
+            max_entry_bytes: AtomicUsize::new(usize::MAX),
             stop: shared.stop.child_token(),
         }
     }

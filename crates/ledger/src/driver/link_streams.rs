@@ -98,9 +98,10 @@ async fn serve(
     stop: &CancellationToken,
 ) {
     let Owner { shared, link } = &**owner;
-    let AddStream { incarnation, adds, acks } = stream;
+    let AddStream { incarnation, max_entry_bytes, adds, acks } = stream;
     let meter = {
         let Some(s) = shared.upgrade() else { return };
+        s.set_entry_limit(link, max_entry_bytes);
         link.connected(incarnation);
         link.hear(health::Input::Connected(incarnation), s.now());
         for w in s.writers() {
@@ -213,6 +214,7 @@ async fn receive(
     mut acks: BoxStream<'static, Vec<WireAck>>,
 ) {
     let mut batch: Vec<(Sent, AddAnswer)> = Vec::new();
+    let mut has_warned = false;
     while let Some(message) = acks.next().await {
         let Some(s) = shared.upgrade() else { return };
         let now = s.now();
@@ -231,7 +233,7 @@ async fn receive(
         if batch.iter().any(|(sent, a)| *a == AddAnswer::Ok && !sent.essential) {
             link.hear(health::Input::Accepted, now);
         }
-        for (_, a) in &batch {
+        for (sent, a) in &batch {
             match a {
                 AddAnswer::Overloaded { retry_after } => {
                     link.hear(health::Input::Overloaded(*retry_after), now);
@@ -239,6 +241,15 @@ async fn receive(
                 AddAnswer::Unknown(Unknown::ReadOnly) => {
                     link.hear(health::Input::ReadOnly, now);
                     s.judge.notify_one();
+                }
+                AddAnswer::Unknown(Unknown::Refused) if !has_warned => {
+                    has_warned = true;
+                    tracing::warn!(
+                        bookie = %link.bookie,
+                        ledger = %sent.ledger,
+                        entry = %sent.entry,
+                        "a bookie refuses an entry as too large or malformed; check its max-entry-bytes"
+                    );
                 }
                 _ => {}
             }

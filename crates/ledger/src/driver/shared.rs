@@ -2,7 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Weak, atomic::AtomicU64},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -45,6 +48,8 @@ pub(crate) struct Shared {
     /// The sum of the backlogs of all links.
     pub(crate) backlog: AtomicU64,
     pub(crate) max_backlog: AtomicU64,
+    /// The lowest limit of all links.
+    pub(crate) max_entry_bytes: AtomicUsize,
     /// Wakes the health task before its tick.
     pub(crate) judge: Notify,
     /// Ends all tasks.
@@ -74,6 +79,7 @@ impl Shared {
         Arc::new(Self {
             backlog: AtomicU64::new(0),
             max_backlog: AtomicU64::new(config.max_backlog),
+            max_entry_bytes: AtomicUsize::new(usize::MAX),
             config,
             meta,
             transport,
@@ -147,6 +153,17 @@ impl Shared {
         self.links.lock().values().cloned().collect()
     }
 
+    /// Notes the largest entry that a bookie accepts.
+    pub(crate) fn set_entry_limit(&self, link: &Link, bytes: Option<usize>) {
+        link.max_entry_bytes.store(bytes.unwrap_or(usize::MAX), Ordering::Relaxed);
+        self.update_entry_limit(&self.links.lock());
+    }
+
+    fn update_entry_limit(&self, links: &HashMap<BookieId, Arc<Link>>) {
+        let lowest = links.values().map(|link| link.max_entry_bytes.load(Ordering::Relaxed)).min();
+        self.max_entry_bytes.store(lowest.unwrap_or(usize::MAX), Ordering::Relaxed);
+    }
+
     /// Closes the links and connections to bookies that are retired or removed, once no writer uses them.
     pub(crate) fn drop_retired_links(&self, table: &BookieTable) {
         let is_member = |bookie| table.get(bookie).is_some_and(|b| b.state != BookieState::Retired);
@@ -160,6 +177,7 @@ impl Shared {
             }
             is_needed
         });
+        self.update_entry_limit(&links);
         self.transport.retain_connections(&|bookie| is_member(bookie) || links.contains_key(&bookie));
     }
 

@@ -56,6 +56,8 @@ pub struct WireAck {
 pub struct AddStream {
     /// The process that answered the opening.
     pub incarnation: Incarnation,
+    /// The size of the largest entry that it accepts, if it says so.
+    pub max_entry_bytes: Option<usize>,
     /// Batches of adds of any ledgers; waits when the connection is full.
     pub adds: mpsc::Sender<AddBatch>,
     /// Batches of answers, in any order.

@@ -35,6 +35,8 @@ pub const MAX_RECORDS: u32 = i32::MAX.cast_unsigned();
 const VERSION: u8 = 1;
 const MIRRORED: u16 = 4;
 const SOURCE_EPOCH_LEN: usize = 4;
+/// The most bytes that an entry has beside the batches of a producer or a mirror.
+pub(crate) const DATA_OVERHEAD: usize = tidemill_types::entry::HEADER_LEN + ENVELOPE_LEN + SOURCE_EPOCH_LEN;
 
 /// What an entry is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -56,8 +56,9 @@ impl PartitionLog {
     /// [`MirrorError`].
     pub fn append_mirrored(&self, append: MirroredAppend) -> BoxFuture<'_, Result<Durable, MirrorError>> {
         Box::pin(async move {
-            let (config, expected) = (&self.owner.ctx.config, append.expected_offset);
-            let pieces = split(append, Sizes { shared: config.coalesce_bytes, max: config.max_entry_bytes })?;
+            let (ctx, expected) = (&self.owner.ctx, append.expected_offset);
+            let pieces =
+                split(append, Sizes { shared: ctx.coalesce_bytes(), max: ctx.config.max_entry_bytes })?;
             self.appender.append_pieces(expected, Content::Mirrored, pieces).await
         })
     }

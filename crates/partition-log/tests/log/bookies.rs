@@ -49,6 +49,8 @@ pub(crate) struct Bookie {
     pub(crate) is_full: AtomicBool,
     pub(crate) has_headroom: AtomicBool,
     pub(crate) spare_headroom_bytes: std::sync::atomic::AtomicU64,
+    /// It refuses larger entries. Set it before the broker connects.
+    pub(crate) max_entry_bytes: AtomicUsize,
     /// Bytes of entries that readers were sent.
     sent: AtomicUsize,
     /// Calls of readers.
@@ -71,6 +73,7 @@ impl Bookie {
             is_full: AtomicBool::new(false),
             has_headroom: AtomicBool::new(true),
             spare_headroom_bytes: 0.into(),
+            max_entry_bytes: AtomicUsize::new(usize::MAX),
             sent: AtomicUsize::new(0),
             reads: AtomicUsize::new(0),
             header_reads: AtomicUsize::new(0),
@@ -218,6 +221,7 @@ impl Transport for Network {
             if b.is_gone() {
                 return Err(NoStream(Unknown::Closed));
             }
+            let max = b.max_entry_bytes.load(Ordering::SeqCst);
             let (adds, mut queue) = mpsc::channel::<AddBatch>(64);
             let (tx, mut acks) = mpsc::channel(64);
             tokio::spawn(async move {
@@ -229,14 +233,22 @@ impl Transport for Network {
                     if b.is_gone() {
                         return;
                     }
-                    let out = batch.adds.into_iter().map(|a| b.add(a)).collect();
+                    let refusal = AddAnswer::Unknown(Unknown::Refused);
+                    let add = |a: WireAdd| {
+                        if a.entry.len() > max {
+                            WireAck { request_id: a.request_id, answer: refusal }
+                        } else {
+                            b.add(a)
+                        }
+                    };
+                    let out = batch.adds.into_iter().map(add).collect();
                     if tx.send(out).await.is_err() {
                         return;
                     }
                 }
             });
             let acks = Box::pin(futures::stream::poll_fn(move |cx| acks.poll_recv(cx)));
-            Ok(AddStream { incarnation: target.incarnation, adds, acks })
+            Ok(AddStream { incarnation: target.incarnation, max_entry_bytes: Some(max), adds, acks })
         }
         .boxed()
     }

@@ -1,6 +1,6 @@
 //! Order, offsets, verdicts, limits.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use tidemill_partition_log::{LogState, ProduceError, WriteOutcome};
 use tidemill_types::{LedgerState, Offset};
@@ -43,6 +43,31 @@ async fn calls_that_wait_become_one_entry_and_keep_their_offsets() {
     let after = c.network.bookies.iter().map(|b| b.entries(ledger)).max().unwrap();
     assert!(after - before <= 4, "{} entries for 20 calls", after - before);
     assert_eq!(c.dump(&log).await.len(), 21);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_stay_within_the_limit_of_the_bookies() {
+    let c = Cluster::with(|c| c.coalesce_after = 2);
+    for bookie in &c.network.bookies {
+        bookie.max_entry_bytes.store(4_096, Ordering::SeqCst);
+    }
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    produce(&log, "x").await;
+    let refused = log.produce(vec![batch(&[&"x".repeat(4_000)], None)]).await.unwrap_err();
+    assert!(refused.to_string().contains("max-entry-bytes"), "{refused}");
+    assert_eq!(refused.outcome(), WriteOutcome::NotWritten);
+
+    c.hold_adds(true);
+    let mut handles = Vec::new();
+    for _ in 0..20 {
+        handles.push(submit(&log, batch(&[&"x".repeat(900)], None)).await);
+    }
+    c.hold_adds(false);
+    for (n, h) in (1..).zip(handles) {
+        let written = tokio::time::timeout(Duration::from_secs(1), h).await.unwrap();
+        assert_eq!(written.unwrap().base_offset, Offset(n));
+    }
 }
 
 #[tokio::test(start_paused = true)]

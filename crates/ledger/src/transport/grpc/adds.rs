@@ -24,6 +24,8 @@ pub(super) async fn open(mut client: DataClient, target: Target) -> Result<AddSt
         client.add(outbound(requests)).await.map_err(|s| NoStream(codes::status(&s)))?.into_inner();
     // R26: who answers has to be who was meant.
     let first = responses.message().await.map_err(|s| NoStream(codes::status(&s)))?;
+    let max_entry_bytes =
+        first.as_ref().and_then(|m| usize::try_from(m.max_entry_bytes).ok()).filter(|bytes| *bytes > 0);
     let hello = first.and_then(|m| m.hello).ok_or(NoStream(Unknown::WrongIdentity))?;
     let (cluster, bookie, incarnation) =
         tidemill_proto::convert::parse_identity(&hello).map_err(|_| NoStream(Unknown::WrongIdentity))?;
@@ -39,7 +41,7 @@ pub(super) async fn open(mut client: DataClient, target: Target) -> Result<AddSt
         let _connection = &client;
         batch
     });
-    Ok(AddStream { incarnation, adds, acks: Box::pin(acks) })
+    Ok(AddStream { incarnation, max_entry_bytes, adds, acks: Box::pin(acks) })
 }
 
 fn request(batch: AddBatch) -> AddRequest {

@@ -103,7 +103,7 @@ impl Appender {
         Limits {
             state_entry_every: self.owner.ctx.config.state_entry_every,
             coalesce_after: self.owner.ctx.config.coalesce_after,
-            coalesce_bytes: self.owner.ctx.config.coalesce_bytes,
+            coalesce_bytes: self.owner.ctx.coalesce_bytes(),
             roll_bytes: self.owner.ctx.config.roll_bytes,
             now: self.owner.ctx.clock.boottime(),
         }
@@ -220,7 +220,11 @@ impl Appender {
             sum += b.bytes.len();
         }
         let max = self.owner.ctx.config.max_entry_bytes;
-        if sum > max { Err(ProduceError::TooLarge { bytes: sum, max }) } else { Ok(()) }
+        if sum > max {
+            return Err(ProduceError::TooLarge { bytes: sum, max });
+        }
+        let max = self.owner.ctx.max_stored_bytes();
+        if sum > max { Err(ProduceError::TooLargeForBookies { bytes: sum, max }) } else { Ok(()) }
     }
 
     /// Evaluates a batch of a producer that may continue with any sequence.

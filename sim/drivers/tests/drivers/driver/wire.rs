@@ -101,7 +101,7 @@ impl BookieData for Front {
         });
         let hello = pb::AddResponse {
             hello: Some(convert::identity(CLUSTER, self.bookie, Incarnation(1))),
-            results: vec![],
+            ..Default::default()
         };
         let acks = stream.acks.map(|batch| {
             let results = batch
@@ -111,7 +111,7 @@ impl BookieData for Front {
                     pb::AddResult { request_id: a.request_id, code: code.into(), retry_after_ms }
                 })
                 .collect();
-            Ok(pb::AddResponse { hello: None, results })
+            Ok(pb::AddResponse { results, ..Default::default() })
         });
         Ok(Response::new(Box::pin(futures::stream::iter([Ok(hello)]).chain(acks))))
     }

@@ -72,7 +72,7 @@ impl Transport for FakeTransport {
                 }
             });
             let acks = Box::pin(tokio_stream::wrappers::ReceiverStream::new(acks));
-            Ok(AddStream { incarnation: target.incarnation, adds, acks })
+            Ok(AddStream { incarnation: target.incarnation, max_entry_bytes: None, adds, acks })
         }
         .boxed()
     }
