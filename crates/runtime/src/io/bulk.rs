@@ -157,7 +157,13 @@ impl Bulk {
         if slow_calls == 0 {
             slow_in_a_row.store(0, Ordering::Relaxed);
         } else {
-            slow_in_a_row.fetch_add(slow_calls.min(max_slowness), Ordering::Relaxed);
+            let added = slow_calls.min(max_slowness);
+            if slow_in_a_row.fetch_add(added, Ordering::Relaxed) + added >= SLOW_CALLS {
+                tracing::debug!(
+                    is_scattered,
+                    "direct reads of a file are slow or fail; leaving it to the page cache"
+                );
+            }
         }
         read
     }
