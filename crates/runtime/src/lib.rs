@@ -22,7 +22,6 @@ mod feature_tests;
 #[cfg(feature = "server")]
 pub mod health;
 #[cfg(feature = "server")]
-#[cfg(feature = "server")]
 pub mod http;
 #[cfg(feature = "server")]
 pub mod io;
