@@ -11,7 +11,7 @@ import { changeSetting } from "./settings.js";
 
 /** A size that lacks some partitions is a lower bound. */
 function size(topic, value) {
-  return topic.measured === 0 ? bytes(null) : `${topic.measured < topic.partitions ? "at least " : ""}${bytes(value)}`;
+  return topic.measuredPartitions === 0 ? bytes(null) : `${topic.measuredPartitions < topic.partitions ? "at least " : ""}${bytes(value)}`;
 }
 
 /** Marks the topic that stores the messages of the queue with the same name. */

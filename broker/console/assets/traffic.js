@@ -21,13 +21,13 @@ function charts(history) {
   const { points, stepMs, offloadBacklogBytes } = history;
   const axis = { times: points.map((point) => clock(point.endMs)), range: points.length > 0 ? `last ${duration(points.length * stepMs)}` : "no sample yet" };
   const draw = (title, series, format) =>
-    chart({ title, names: Object.keys(series), format, samples: points.map((point) => Object.values(series).map((key) => point[key])), ...axis });
+    chart({ title, names: Object.keys(series), format, samples: points.map((point) => Object.values(series).map((key) => point[key] ?? null)), ...axis });
   return [
     missingBrokers(history.missing),
     h("div", { class: "grid" },
-      draw("Records per second", { in: "recordsIn" }, count),
-      draw("Bytes per second", { in: "bytesIn", out: "bytesOut" }, bytes),
-      draw("Write latency", { p50: "p50Ms", p99: "p99Ms" }, duration)),
+      draw("Records per second", { in: "recordsInPerSecond" }, count),
+      draw("Bytes per second", { in: "bytesInPerSecond", out: "bytesOutPerSecond" }, bytes),
+      draw("Write latency", { p50: "writeP50Ms", p99: "writeP99Ms" }, duration)),
     restartNote(history),
     offloadBacklogBytes > 0 && muted(`Waiting for offload: ${bytes(offloadBacklogBytes)}.`),
   ];

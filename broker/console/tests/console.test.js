@@ -1252,7 +1252,7 @@ further("a tombstone does not look like the text null", async () => {
 further("a broker whose figures are missing is named", async () => {
   await page.route("**/api/topics?*", async (route) => {
     const json = await (await route.fetch()).json();
-    await route.fulfill({ json: { ...json, missing: [{ name: "broker-9", reason: "it is busy" }], rows: [{ ...json.rows[0], partitions: 2, measured: 1, storedBytes: 2_048 }] } });
+    await route.fulfill({ json: { ...json, missing: [{ name: "broker-9", reason: "it is busy" }], rows: [{ ...json.rows[0], partitions: 2, measuredPartitions: 1, storedBytes: 2_048 }] } });
   });
   await page.goto(`${cluster.url}topics`);
   await see("The figures of broker broker-9 are missing: it is busy.");

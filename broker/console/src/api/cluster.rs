@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidemill_broker_core::{
-    api::{HealthReason, HealthReport, Problem, Severity, TrafficPoint},
+    api::{HealthReason, HealthReport, Problem, Severity},
     names::address,
 };
 use tidemill_types::MemberRole;
 
-use super::{Call, PAGE, Reply, lists, progress};
+use super::{Call, PAGE, Reply, lists, progress, render};
 
 /// How long the status may take after a broker has reported that the quorum does not respond.
 const STATUS_GRACE: Duration = Duration::from_secs(2);
@@ -92,24 +92,7 @@ pub(super) async fn disks(call: &Call<'_>) -> Reply {
 /// The traffic of all brokers during the last `spanMs`.
 pub(super) async fn traffic(call: &Call<'_>) -> Reply {
     let span = Duration::from_millis(call.number::<u64>("spanMs")?.unwrap_or(0));
-    let history = call.broker.statistics().traffic(&call.ctx, span).await?;
-    let point = |p: &TrafficPoint| {
-        json!({
-            "endMs": p.end_ms,
-            "brokers": p.brokers,
-            "recordsIn": p.records_in_per_second,
-            "bytesIn": p.bytes_in_per_second,
-            "bytesOut": p.bytes_out_per_second,
-            "p50Ms": p.write_p50_ms,
-            "p99Ms": p.write_p99_ms,
-        })
-    };
-    Ok(json!({
-        "points": history.points.iter().map(point).collect::<Vec<_>>(),
-        "stepMs": history.step_ms,
-        "offloadBacklogBytes": history.offload_backlog_bytes,
-        "missing": lists::missing(&history.missing),
-    }))
+    render::message(&call.broker.statistics().traffic(&call.ctx, span).await?)
 }
 
 /// The oldest transactions that have not ended.

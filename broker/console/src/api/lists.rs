@@ -1,12 +1,13 @@
 //! What the sorted lists share, and the lists of connections.
 
+use prost::Name;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError,
-    api::{ClientConnection, ListPage, ListQuery, MissingBroker},
+    api::{ListPage, ListQuery, MissingBroker},
 };
 
-use super::{Call, PAGE, Reply};
+use super::{Call, PAGE, Reply, render};
 
 pub(super) fn query(call: &Call<'_>) -> Result<ListQuery, RequestError> {
     Ok(ListQuery {
@@ -36,29 +37,24 @@ pub(super) fn reply<T>(page: &ListPage<T>, row: impl Fn(&T) -> Value) -> Value {
     })
 }
 
-fn connection(c: &ClientConnection) -> Value {
-    json!({
-        "user": c.user,
-        "name": c.name,
-        "credential": c.credential,
-        "person": c.person,
-        "protocol": c.protocol,
-        "address": c.address,
-        "tls": c.tls,
-        "broker": c.broker,
-        "ageMs": c.age_ms,
-        "idleMs": c.idle_ms,
-    })
+/// A page of messages. `extend` adds to a row what its message lacks.
+pub(super) fn messages<M: Name>(page: &ListPage<M>, extend: impl Fn(&M, &mut Value)) -> Reply {
+    let mut rows = render::rows(&page.rows)?;
+    for (index, message) in page.rows.iter().enumerate() {
+        extend(message, &mut rows[index]);
+    }
+    let missing = render::rows(&page.missing)?;
+    Ok(json!({ "rows": rows, "total": page.total, "missing": missing, "incomplete": page.incomplete }))
 }
 
 pub(super) async fn connections(call: &Call<'_>) -> Reply {
     let query = query(call)?;
     let page = call.broker.statistics().connections(&call.ctx, &query).await?;
-    Ok(reply(&page, connection))
+    messages(&page, |_, _| ())
 }
 
 pub(super) async fn workers(call: &Call<'_>) -> Reply {
     let query = query(call)?;
     let page = call.broker.statistics().workers(&call.ctx, call.text("name"), &query).await?;
-    Ok(reply(&page, connection))
+    messages(&page, |_, _| ())
 }

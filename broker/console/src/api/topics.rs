@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError,
-    api::{QueueInfo, TopicInfo, TopicQuery, TopicStatistics},
+    api::{QueueInfo, TopicInfo, TopicQuery},
     quoted,
 };
+use tidemill_proto::v1::TopicStatistics;
 use tidemill_types::{
     ErrorCode,
     user::{Permission, ResourceKind},
@@ -35,28 +36,20 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let queues: Vec<QueueInfo> = page.rows.iter().filter_map(|t| own_queue(call, &t.name)).collect();
     let queue_names: Vec<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
     let counts = call.broker.statistics().queue_counts(&call.ctx, &queue_names).await?;
-    let row = |t: &TopicStatistics| {
+    let extend = |t: &TopicStatistics, row: &mut Value| {
         let queue = queues.iter().find(|queue| queue.name == t.name);
         let info = described.iter().find(|info| info.topic.name.as_str() == t.name);
-        json!({
-            "name": t.name,
-            "partitions": t.partitions,
-            "queue": queue.map(|queue| json!({ "state": queue.state(counts.get(&queue.name).copied()) })),
-            "measured": t.measured_partitions,
-            "storedBytes": t.stored_bytes,
-            "localBytes": t.local_bytes,
-            "recordsPerSecond": t.records_per_second,
-            "bytesPerSecond": t.bytes_per_second,
-            "largestLag": t.largest_lag,
-            "withoutOwner": info.map(|info| info.partitions.iter().filter(|p| p.owner.is_none()).count()),
-            "config": info.map(|info| &info.config),
-        })
+        row["queue"] =
+            json!(queue.map(|queue| json!({ "state": queue.state(counts.get(&queue.name).copied()) })));
+        row["withoutOwner"] =
+            json!(info.map(|info| info.partitions.iter().filter(|p| p.owner.is_none()).count()));
+        row["config"] = json!(info.map(|info| &info.config));
     };
     let mut declared = Names::default();
     for queue in &queues {
         declared.add_queue(queue);
     }
-    Ok(declared.attach_to(lists::reply(&page, row)))
+    Ok(declared.attach_to(lists::messages(&page, extend)?))
 }
 
 pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {

@@ -1,5 +1,6 @@
 //! The names that applications have declared for queues and exchanges.
 
+use tidemill_proto::v1;
 use tidemill_routing::{namespace_prefix, scoped_name};
 use tidemill_types::Settings;
 
@@ -27,6 +28,12 @@ impl ApplicationName {
             settings.get(Self::NAME_KEY).or_else(|| stored.strip_prefix(&namespace_prefix(namespace)))?;
         (name != stored && scoped_name(namespace, name) == stored)
             .then(|| Self { name: name.to_owned(), virtual_host: virtual_host.map(str::to_owned) })
+    }
+}
+
+impl From<ApplicationName> for v1::DeclaredName {
+    fn from(declared: ApplicationName) -> Self {
+        Self { name: declared.name, virtual_host: declared.virtual_host.unwrap_or_default() }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The connections of all brokers, and the workers of a queue.
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1::ClientConnection;
 
 use super::{
     Statistics,
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::{
     access::{CredentialName, Permission, RequestContext, Resource, permits, require_caller},
-    api::{ClientConnection, ListPage, ListQuery},
+    api::{ListPage, ListQuery},
     error::RequestError,
 };
 

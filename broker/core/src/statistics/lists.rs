@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{BoxFuture, join, join3};
+use tidemill_proto::v1::TopicStatistics;
 use tidemill_types::{GroupMode, GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{
@@ -15,7 +16,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{
         ApplicationName, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics,
-        QueueStats, TopicStatistics,
+        QueueStats,
     },
     error::RequestError,
 };
@@ -177,7 +178,9 @@ impl Statistics {
                 let queue = queue.filter(|_| may_describe(ctx, Resource::Group(name)));
                 rows.push(TopicStatistics {
                     name: name.to_owned(),
-                    declared: queue.and_then(|queue| ApplicationName::of(name, &queue.config.settings)),
+                    declared: queue
+                        .and_then(|queue| ApplicationName::of(name, &queue.config.settings))
+                        .map(Into::into),
                     partitions: topic.partitions,
                     measured_partitions: sums.partitions.min(topic.partitions),
                     local_bytes: sums.local_bytes,

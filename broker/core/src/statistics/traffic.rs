@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1::{DescribeTrafficResponse, TrafficPoint};
 use tokio::time::Instant;
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{TrafficHistory, TrafficPoint},
     error::RequestError,
     metrics::recent::latency_bound,
 };
@@ -31,7 +31,7 @@ impl Statistics {
         &'a self,
         ctx: &'a RequestContext,
         span: Duration,
-    ) -> BoxFuture<'a, Result<TrafficHistory, RequestError>> {
+    ) -> BoxFuture<'a, Result<DescribeTrafficResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let (steps, samples_per_step) = steps_of(span)?;
@@ -44,7 +44,7 @@ impl Statistics {
             let mut asked: Vec<&String> = gathered.reports.iter().map(|(name, _)| name).collect();
             asked.extend(gathered.missing.iter().map(|broker| &broker.name));
             missing.extend(self.last_seen.lock().departed(&asked, covered, Instant::now()));
-            Ok(TrafficHistory {
+            Ok(DescribeTrafficResponse {
                 points: points(&histories, self.node.clock().realtime_ms(), step_ms.cast_signed()),
                 step_ms,
                 offload_backlog_bytes: gathered.reports.iter().map(|(_, r)| r.offload_backlog_bytes).sum(),

@@ -1,8 +1,7 @@
-//! Lists with figures, and the history of traffic.
+//! Lists with figures.
 
 use tidemill_broker_core::api::{
-    ApplicationName, ClientConnection, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueStatistics,
-    TenantReport, TopicStatistics, TrafficHistory, TransferCounts, UsageRow,
+    GroupStatistics, ListPage, ListQuery, QueueStatistics, TenantReport, TransferCounts, UsageRow,
 };
 use tidemill_proto::v1;
 
@@ -11,10 +10,6 @@ use super::count;
 pub(crate) fn query(query: Option<v1::ListQuery>) -> ListQuery {
     let v1::ListQuery { search, sort_by, reverse, offset, limit } = query.unwrap_or_default();
     ListQuery { search, sort_by, reverse, offset: offset as usize, limit: limit as usize }
-}
-
-fn missing(brokers: Vec<MissingBroker>) -> Vec<v1::MissingBroker> {
-    brokers.into_iter().map(|b| v1::MissingBroker { name: b.name, reason: b.reason }).collect()
 }
 
 fn transfer(counts: TransferCounts) -> v1::TransferCounts {
@@ -41,40 +36,22 @@ pub(crate) fn tenant(report: TenantReport) -> v1::DescribeTenantResponse {
         recent_ms: report.recent_ms,
         written_since_start: Some(transfer(report.written_since_start)),
         read_since_start: Some(transfer(report.read_since_start)),
-        missing: missing(report.missing),
+        missing: report.missing,
         unmeasured_partitions: report.unmeasured_partitions as u64,
         omitted_topics: report.omitted_topics as u64,
         omitted_users: report.omitted_users as u64,
     }
 }
 
-fn declared(declared: ApplicationName) -> v1::DeclaredName {
-    v1::DeclaredName { name: declared.name, virtual_host: declared.virtual_host.unwrap_or_default() }
-}
-
 fn split<T>(page: ListPage<T>) -> (Vec<T>, v1::ListSummary) {
-    let summary = v1::ListSummary {
-        total: count(page.total),
-        missing: missing(page.missing),
-        incomplete: page.incomplete,
-    };
+    let summary =
+        v1::ListSummary { total: count(page.total), missing: page.missing, incomplete: page.incomplete };
     (page.rows, summary)
 }
 
-pub(crate) fn topics(page: ListPage<TopicStatistics>) -> v1::ListTopicStatisticsResponse {
-    let (rows, summary) = split(page);
-    let topics = rows.into_iter().map(|t| v1::TopicStatistics {
-        name: t.name,
-        partitions: t.partitions,
-        measured_partitions: t.measured_partitions,
-        local_bytes: t.local_bytes,
-        stored_bytes: t.stored_bytes,
-        records_per_second: t.records_per_second,
-        bytes_per_second: t.bytes_per_second,
-        largest_lag: t.largest_lag,
-        declared: t.declared.map(declared),
-    });
-    v1::ListTopicStatisticsResponse { topics: topics.collect(), summary: Some(summary) }
+pub(crate) fn topics(page: ListPage<v1::TopicStatistics>) -> v1::ListTopicStatisticsResponse {
+    let (topics, summary) = split(page);
+    v1::ListTopicStatisticsResponse { topics, summary: Some(summary) }
 }
 
 pub(crate) fn groups(page: ListPage<GroupStatistics>) -> v1::ListGroupStatisticsResponse {
@@ -102,43 +79,13 @@ pub(crate) fn queues(page: ListPage<QueueStatistics>) -> v1::ListQueueStatistics
         acknowledged_per_second: q.acknowledged_per_second,
         paused: q.info.paused,
         state: q.info.state(q.stats),
-        declared: q.declared.map(declared),
+        declared: q.declared.map(Into::into),
         name: q.info.name,
     });
     v1::ListQueueStatisticsResponse { queues: queues.collect(), summary: Some(summary) }
 }
 
-pub(crate) fn connections(page: ListPage<ClientConnection>) -> v1::ListConnectionsResponse {
-    let (rows, summary) = split(page);
-    let connections = rows.into_iter().map(|c| v1::ClientConnection {
-        broker: c.broker,
-        protocol: c.protocol,
-        address: c.address,
-        user: c.user,
-        tls: c.tls,
-        age_ms: c.age_ms,
-        idle_ms: c.idle_ms,
-        name: c.name,
-        credential: c.credential,
-        person: c.person,
-    });
-    v1::ListConnectionsResponse { connections: connections.collect(), summary: Some(summary) }
-}
-
-pub(crate) fn traffic(history: TrafficHistory) -> v1::DescribeTrafficResponse {
-    let points = history.points.into_iter().map(|p| v1::TrafficPoint {
-        end_ms: p.end_ms,
-        brokers: p.brokers,
-        records_in_per_second: p.records_in_per_second,
-        bytes_in_per_second: p.bytes_in_per_second,
-        bytes_out_per_second: p.bytes_out_per_second,
-        write_p50_ms: p.write_p50_ms,
-        write_p99_ms: p.write_p99_ms,
-    });
-    v1::DescribeTrafficResponse {
-        points: points.collect(),
-        step_ms: history.step_ms,
-        offload_backlog_bytes: history.offload_backlog_bytes,
-        missing: missing(history.missing),
-    }
+pub(crate) fn connections(page: ListPage<v1::ClientConnection>) -> v1::ListConnectionsResponse {
+    let (connections, summary) = split(page);
+    v1::ListConnectionsResponse { connections, summary: Some(summary) }
 }

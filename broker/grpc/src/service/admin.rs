@@ -143,7 +143,7 @@ impl Admin for AdminService {
     ) -> Reply<v1::DescribeTrafficResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let span = std::time::Duration::from_millis(r.span_ms);
-            broker.statistics().traffic(&ctx, span).await.map(statistics::traffic)
+            broker.statistics().traffic(&ctx, span).await
         })
         .await
     }
