@@ -51,7 +51,7 @@ function members(cluster, disks) {
       ? h("p", {}, `${some(repair.ledgers, "ledger")} (${bytes(repair.bytes)}) to repair, ${count(repair.stuck)} stuck.`)
       : muted("Nothing needs repair.")),
     section("Offload", offload
-      ? [h("p", {}, code(offload.url ?? "restored, read-only")), offload.error && problem(offload.error)]
+      ? [h("p", {}, code(offload.url || "restored, read-only")), offload.error && problem(offload.error)]
       : muted("No bucket is configured. ", code("--offload"), " keeps old records in object storage.")));
 }
 

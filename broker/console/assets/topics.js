@@ -81,7 +81,7 @@ function goTo(records) {
 /** @param {string} name */
 export function topic(name) {
   const state = { page: rememberedPage() };
-  const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
+  const row = (p) => [p.partition, p.broker ?? "none", count(p.logStart), count(p.highWatermark), bytes(p.localBytes), bytes(p.offloadedBytes),
     p.error && h("span", { class: "bad" }, p.error)];
   let details, records;
   const browse = h("button", { click: () => goTo(records) }, "Go to the records");

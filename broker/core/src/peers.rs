@@ -222,5 +222,5 @@ pub trait Peers: Send + Sync + 'static {
         topic: &'a str,
         partition: u32,
         upload: bool,
-    ) -> Forwarded<'a, crate::api::PartitionTiers>;
+    ) -> Forwarded<'a, tidemill_proto::v1::PartitionTiers>;
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
+use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError,
@@ -18,7 +18,7 @@ use tidemill_types::{
 use super::{
     Call, PAGE, Reply, grants, lists,
     names::{Names, known_queue},
-    subjects,
+    render, subjects,
 };
 
 /// The queue that stores its messages in the topic of its own name.
@@ -73,18 +73,12 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     partitions.sort_by_key(|p| p.owner.is_some());
     let rows = partitions.into_iter().skip(call.first_row()?).take(PAGE).map(|p| async move {
         let mut row = match call.broker.offload().partition_tiers(&call.ctx, name, p.index, false).await {
-            Ok(t) => json!({
-                "start": t.log_start.0,
-                "end": t.high_watermark.0,
-                "localBytes": t.local_bytes,
-                "offloadedBytes": t.offloaded_bytes,
-                "error": t.error,
-            }),
+            Ok(tiers) => render::message(&tiers)?,
             Err(e) => json!({ "error": e.details().message }),
         };
         row["partition"] = json!(p.index);
         row["broker"] = json!(p.owner.as_ref().map(|(name, _)| name));
-        row
+        Reply::Ok(row)
     });
     Ok(json!({
         "owner": state.and_then(|s| s.control?.claim).map(|claim| claim.owner),
@@ -92,6 +86,6 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         "may": grants::of_topic(call, name),
         "schemas": subjects::of_topic(&topic),
         "total": topic.topic.partitions,
-        "rows": join_all(rows).await,
+        "rows": try_join_all(rows).await?,
     }))
 }

@@ -21,7 +21,6 @@ mod mirror_omissions;
 mod mirror_source;
 mod mirror_tools;
 mod mirrors;
-mod offload;
 pub mod policies;
 mod produce;
 mod progress;
@@ -49,7 +48,7 @@ pub use tidemill_partition_log::OffsetSpec;
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
     existing::*, fetch::*, group_overview::*, groups::*, health::*, json::*, messages::*,
-    mirror_omissions::*, mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, progress::*,
+    mirror_omissions::*, mirror_source::*, mirror_tools::*, mirrors::*, produce::*, progress::*,
     publisher::*, queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*,
     usage::*, users::*,
 };

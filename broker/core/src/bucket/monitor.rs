@@ -7,6 +7,7 @@ use std::{
 };
 
 use tidemill_offload::StoreError;
+use tidemill_proto::v1::OffloadStatus;
 use tidemill_runtime::background::Next;
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{HealthReason, OffloadStatus},
+    api::HealthReason,
     error::RequestError,
     metadata::live_brokers,
 };
@@ -191,14 +192,19 @@ impl Offload {
             None => ("NotProbed", String::new()),
         };
         Ok(Some(OffloadStatus {
-            url: bucket.store.location().map(ToString::to_string),
+            url: bucket.store.location().map(ToString::to_string).unwrap_or_default(),
             healthy: health.checked && error.is_empty(),
-            reason,
+            reason: reason.to_owned(),
             error,
-            catalog_ms,
-            restored_from: bucket.record.sources.last().map(|source| source.location.clone()),
+            catalog_ms: catalog_ms.unwrap_or(0),
+            restored_from: bucket
+                .record
+                .sources
+                .last()
+                .map(|source| source.location.clone())
+                .unwrap_or_default(),
             offsets_moved: bucket.record.offsets_moved,
-            recovery: self.recovery_status(bucket),
+            ..self.recovery_status(bucket)
         }))
     }
 
@@ -210,16 +216,11 @@ impl Offload {
     /// A broker without a bucket learns that the cluster has one when it fails to read an offloaded ledger.
     fn missing_bucket(&self) -> Option<OffloadStatus> {
         (self.ownership.logs().tier.counters().read_failures.load(Relaxed) > 0).then(|| OffloadStatus {
-            url: None,
-            healthy: false,
-            reason: HealthReason::BucketNotFound.name(),
+            reason: HealthReason::BucketNotFound.name().to_owned(),
             error:
                 "records are in object storage, but this broker has none configured; start it with --offload"
                     .to_owned(),
-            catalog_ms: None,
-            restored_from: None,
-            offsets_moved: 0,
-            recovery: crate::api::RecoveryStatus::default(),
+            ..OffloadStatus::default()
         })
     }
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use tidemill_partition_log::tier;
+use tidemill_proto::v1::OffloadStatus;
 use tokio::time::Instant;
 
 use super::{Bucket, Health, Offload};
-use crate::api::RecoveryStatus;
 
 /// A recovery point may take this many catalog intervals, 15 minutes by default, before it counts as stalled.
 const STALL_INTERVALS: u32 = 15;
@@ -56,15 +56,17 @@ impl Offload {
         self.node.config().catalog_interval()
     }
 
-    pub(super) fn recovery_status(&self, bucket: &Bucket) -> RecoveryStatus {
+    /// The fields of the status that concern the recovery point.
+    pub(super) fn recovery_status(&self, bucket: &Bucket) -> OffloadStatus {
         let Health { recovery: progress, unchanged, .. } = bucket.health.lock().clone();
         let table = self.metadata.mirror().table();
         let excluded = table.topics().filter(|t| !t.name.is_internal() && !tier::is_enabled(&t.config));
-        RecoveryStatus {
-            point_ms: progress.point_ms.map(|ms| unchanged.confirmed_point.time_of(ms)),
-            stalled: progress.is_stalled(self.catalog_interval()),
-            held_back_by: progress.held_back_by(),
+        OffloadStatus {
+            recovery_point_ms: progress.point_ms.map_or(0, |ms| unchanged.confirmed_point.time_of(ms)),
+            recovery_point_stalled: progress.is_stalled(self.catalog_interval()),
+            recovery_point_held_back_by: progress.held_back_by(),
             excluded_topics: excluded.take(MAX_EXCLUDED).map(|t| t.name.to_string()).collect(),
+            ..OffloadStatus::default()
         }
     }
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use tidemill_offload::{BlockCache, Location, Store, StoreConfig};
+use tidemill_proto::v1::OffloadStatus;
 use tidemill_types::{
     ErrorCode, LedgerId,
     restore::{RestoreRecord, RestoreSource},
@@ -13,7 +14,6 @@ use tidemill_types::{
 
 use super::{Bucket, Offload, monitor};
 use crate::{
-    api::OffloadStatus,
     groups::test_support::{Parts, parts},
     node::test_support::{CLUSTER, QUORUM_TIMEOUT, TempPath, system, without_grants},
 };
@@ -63,7 +63,7 @@ async fn a_broker_without_a_bucket_reports_a_problem_only_once_it_needs_one() {
 
     offload.ownership.logs().tier.counters().read_failures.fetch_add(1, Relaxed);
     let missing = status(&offload);
-    assert_eq!((missing.healthy, missing.reason), (false, "BucketNotFound"));
+    assert_eq!((missing.healthy, missing.reason.as_str()), (false, "BucketNotFound"));
     let denied = offload.offload_status(&without_grants().await).unwrap_err();
     assert_eq!(denied.code(), ErrorCode::PermissionDenied);
 }
@@ -73,12 +73,17 @@ async fn a_bucket_is_healthy_after_its_first_check_even_if_the_quorum_is_unreach
     let folder = TempPath::unused();
     let offload = offload(Some(bucket(Some(&folder))));
     let before = status(&offload);
-    assert_eq!((before.healthy, before.reason), (false, "NotProbed"));
+    assert_eq!((before.healthy, before.reason.as_str()), (false, "NotProbed"));
 
     check_once(&offload).await;
     let after = status(&offload);
-    assert_eq!((after.healthy, after.reason, after.catalog_ms), (true, "Available", None), "{}", after.error);
-    assert_eq!(after.url.as_deref(), Some(folder.as_str()));
+    assert_eq!(
+        (after.healthy, after.reason.as_str(), after.catalog_ms),
+        (true, "Available", 0),
+        "{}",
+        after.error
+    );
+    assert_eq!(after.url, folder.as_str());
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,7 +94,7 @@ async fn the_prefix_of_another_cluster_is_unhealthy_and_the_error_names_that_clu
 
     check_once(&offload).await;
     let status = status(&offload);
-    assert_eq!((status.healthy, status.reason), (false, "PrefixInUse"));
+    assert_eq!((status.healthy, status.reason.as_str()), (false, "PrefixInUse"));
     assert!(status.error.contains(OTHER_CLUSTER), "{}", status.error);
 }
 
@@ -105,7 +110,7 @@ async fn a_restored_cluster_without_its_own_prefix_names_its_last_source_and_wri
     let offload = offload(Some(Bucket { record, ..bucket(None) }));
 
     let status = status(&offload);
-    assert_eq!(status.restored_from.as_deref(), Some("/backups/second"));
-    assert_eq!((status.url, status.offsets_moved), (None, 3));
+    assert_eq!(status.restored_from, "/backups/second");
+    assert_eq!((status.url.as_str(), status.offsets_moved), ("", 3));
     assert_eq!(offload.write_catalog(&system()).await.unwrap_err().code(), ErrorCode::Unsupported);
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::{FetchError, tier::OffloadError};
+use tidemill_proto::v1::PartitionTiers;
 use tidemill_types::Epoch;
 
 use super::Offload;
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::PartitionTiers,
     audit::Change,
     error::RequestError,
     metadata::name_of,
@@ -69,15 +69,15 @@ impl Offload {
             let status = ctx.deadline.bound(log.tier_status()).await?;
             let status = status.map_err(read_failed)?;
             Ok(PartitionTiers {
-                log_start: log.log_start(),
-                high_watermark: log.high_watermark(),
-                local_start: status.local_start,
-                offloaded_end: status.offloaded_end,
+                log_start: log.log_start().0,
+                high_watermark: log.high_watermark().0,
+                local_start: status.local_start.0,
+                offloaded_end: status.offloaded_end.0,
                 local_bytes: status.local_bytes,
                 offloaded_bytes: status.offloaded_bytes,
                 pending_bytes: status.pending_bytes,
-                error: status.error,
-                target,
+                error: status.error.unwrap_or_default(),
+                target: target.map(|offset| offset.0),
             })
         })
     }

@@ -15,7 +15,7 @@ use crate::{
     access::RequestContext,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OwnerStatus, PartitionRef, PartitionTiers, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
     common::Common,
     config::BrokerConfig,
@@ -103,6 +103,6 @@ impl Peers for NoPeers {
         commit_offsets(CommitRequest) -> Vec<Result<CommitDone, RequestError>>;
         fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
         export_offsets(u32) -> Vec<GroupOffsets>;
-        partition_tiers(&'a str, u32, bool) -> PartitionTiers;
+        partition_tiers(&'a str, u32, bool) -> tidemill_proto::v1::PartitionTiers;
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_metadata::FollowedTable;
 use tidemill_offload::StoreError;
+use tidemill_proto::v1::OffloadStatus;
 use tidemill_runtime::background::Next;
 use tidemill_types::{
     ErrorCode,
@@ -18,7 +19,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::{HealthReason as Reason, OffloadStatus, RecoveryStatus},
+    api::HealthReason as Reason,
     deadline::Deadline,
     error::RequestError,
 };
@@ -44,7 +45,7 @@ impl Diagnostics {
     pub fn forget_bucket<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            if self.bucket_status().is_some_and(|status| status.url.is_some()) {
+            if self.bucket_status().is_some_and(|status| !status.url.is_empty()) {
                 let why = "forget the bucket: the brokers still use it; restart them without --offload first";
                 return Err(RequestError::new(ErrorCode::WrongState, why));
             }
@@ -77,13 +78,13 @@ impl Diagnostics {
         let version = self.metadata.client().table_version(FollowedTable::Bucket);
         let task = self.node.background().task("bucket URL").on_change(version.clone()).every(INTERVAL);
         let round = || async {
-            let status = self.bucket_status().filter(|status| status.url.is_some());
+            let status = self.bucket_status().filter(|status| !status.url.is_empty());
             // A mistyped bucket is not remembered.
             if status.as_ref().is_some_and(|status| !status.healthy) {
                 return Ok(Next::After(RETRY_INTERVAL));
             }
             let is_announced = version.borrow().is_some();
-            let remembered = self.remember(status.and_then(|status| status.url)).await;
+            let remembered = self.remember(status.map(|status| status.url)).await;
             // Whether ledgers are left in the bucket is not announced, and matters only for a problem.
             let is_settled = is_announced && self.bucket_findings().is_empty();
             remembered.map(|()| if is_settled { Next::Idle } else { Next::Interval })
@@ -110,34 +111,34 @@ impl Diagnostics {
 
     pub(super) fn bucket_wait(&self) -> Option<Finding> {
         let status = self.bucket_status()?;
-        let is_waiting = Reason::named(status.reason) == Some(Reason::WaitingForBucket);
+        let is_waiting = Reason::named(&status.reason) == Some(Reason::WaitingForBucket);
         is_waiting.then(|| Finding::new(Reason::WaitingForBucket, Subject::InText, status.error))
     }
 
     pub(super) fn bucket_findings(&self) -> Vec<Finding> {
         let (remembered, status) = (self.bucket.lock().clone(), self.bucket_status());
-        let own = status.as_ref().and_then(|status| status.url.as_deref());
+        let own = status.as_ref().map(|status| status.url.as_str()).filter(|url| !url.is_empty());
         let misfit = compare(&remembered, own);
         let finding =
             misfit.map(|(reason, text)| Finding::new(reason, Subject::ThisBroker, text)).or_else(|| {
                 let failing = status.as_ref()?;
                 let reason =
-                    Reason::named(failing.reason).filter(|reason| !StoreError::is_expected(*reason))?;
+                    Reason::named(&failing.reason).filter(|reason| !StoreError::is_expected(*reason))?;
                 Some(
                     Finding::new(reason, Subject::ThisBroker, "cannot use the bucket")
                         .with_detail(&failing.error),
                 )
             });
         // A broker that cannot use the bucket knows nothing about the recovery point.
-        let finding = finding.or_else(|| stalled(&status.as_ref()?.recovery));
+        let finding = finding.or_else(|| stalled(status.as_ref()?));
         finding.into_iter().map(Finding::of_offload).collect()
     }
 }
 
-fn stalled(recovery: &RecoveryStatus) -> Option<Finding> {
-    recovery.stalled.then(|| {
+fn stalled(status: &OffloadStatus) -> Option<Finding> {
+    status.recovery_point_stalled.then(|| {
         Finding::new(Reason::RecoveryPointStalled, Subject::Cluster, "cannot advance its recovery point")
-            .with_detail(&recovery.held_back_by)
+            .with_detail(&status.recovery_point_held_back_by)
     })
 }
 
@@ -189,9 +190,10 @@ mod tests {
 
     #[test]
     fn a_recovery_point_that_waits_is_a_problem_only_once_it_has_stalled() {
-        let waiting = RecoveryStatus { held_back_by: "orders/0".to_owned(), ..RecoveryStatus::default() };
+        let waiting =
+            OffloadStatus { recovery_point_held_back_by: "orders/0".to_owned(), ..OffloadStatus::default() };
         assert_eq!(stalled(&waiting), None);
-        let finding = stalled(&RecoveryStatus { stalled: true, ..waiting }).unwrap();
+        let finding = stalled(&OffloadStatus { recovery_point_stalled: true, ..waiting }).unwrap();
         assert_eq!(finding.message("b", |_| None), "the cluster cannot advance its recovery point: orders/0");
     }
 

@@ -105,7 +105,7 @@ impl Diagnostics {
         metrics.problems.set(i64::try_from(findings.len()).unwrap_or(i64::MAX));
         metrics.bucket.note_uploads(reasons.contains(&Reason::UploadsFailing));
         if let Some(status) = self.bucket_status() {
-            metrics.bucket.note_recovery(&status.recovery);
+            metrics.bucket.note_recovery(&status);
         }
         // A task logs its own failure.
         findings.retain(|finding| {

@@ -40,9 +40,9 @@ impl BucketMetrics {
         self.0.uploads_fail.store(fail, Relaxed);
     }
 
-    pub(crate) fn note_recovery(&self, status: &crate::api::RecoveryStatus) {
-        self.0.recovery_point_ms.store(status.point_ms.unwrap_or(0), Relaxed);
-        self.0.recovery_stalled.store(status.stalled, Relaxed);
+    pub(crate) fn note_recovery(&self, status: &tidemill_proto::v1::OffloadStatus) {
+        self.0.recovery_point_ms.store(status.recovery_point_ms, Relaxed);
+        self.0.recovery_stalled.store(status.recovery_point_stalled, Relaxed);
     }
 
     pub(crate) fn note(&self, healthy: bool, catalog_ms: i64) {

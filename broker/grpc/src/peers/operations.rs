@@ -387,14 +387,14 @@ impl Peers for GrpcPeers {
         topic: &'a str,
         partition: u32,
         upload: bool,
-    ) -> Forwarded<'a, tidemill_broker_core::api::PartitionTiers> {
+    ) -> Forwarded<'a, v1::PartitionTiers> {
         let request = v1::TiersRequest { topic: topic.to_owned(), partition };
         Box::pin(async move {
             let send = |c, r| async move {
                 let mut admin = AdminClient::new(c);
                 if upload { admin.offload_partition(r).await } else { admin.describe_tiers(r).await }
             };
-            self.call(ctx, address, request, send).await.map(offload::tiers)
+            self.call(ctx, address, request, send).await
         })
     }
 }

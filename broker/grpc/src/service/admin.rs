@@ -64,10 +64,7 @@ impl Admin for AdminService {
                 });
             }
             let status = member::cluster_status(broker.admin().cluster_status(&ctx).await?);
-            Ok(v1::ClusterStatusResponse {
-                offload: broker.offload().offload_status(&ctx)?.map(offload::status),
-                ..status
-            })
+            Ok(v1::ClusterStatusResponse { offload: broker.offload().offload_status(&ctx)?, ..status })
         })
         .await
     }
@@ -276,31 +273,21 @@ impl Admin for AdminService {
         request: Request<v1::DescribeOffloadRequest>,
     ) -> Reply<v1::DescribeOffloadResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            Ok(v1::DescribeOffloadResponse {
-                status: broker.offload().offload_status(&ctx)?.map(offload::status),
-            })
+            Ok(v1::DescribeOffloadResponse { status: broker.offload().offload_status(&ctx)? })
         })
         .await
     }
 
     async fn describe_tiers(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker
-                .offload()
-                .partition_tiers(&ctx, &r.topic, r.partition, false)
-                .await
-                .map(offload::tiers_to_proto)
+            broker.offload().partition_tiers(&ctx, &r.topic, r.partition, false).await
         })
         .await
     }
 
     async fn offload_partition(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker
-                .offload()
-                .partition_tiers(&ctx, &r.topic, r.partition, true)
-                .await
-                .map(offload::tiers_to_proto)
+            broker.offload().partition_tiers(&ctx, &r.topic, r.partition, true).await
         })
         .await
     }

@@ -144,7 +144,7 @@ async fn a_flipped_bit_in_a_block_from_the_bucket_is_never_merged() {
     let tiers = async |upload| node.core.offload().partition_tiers(&ctx(), "cold", 0, upload).await.unwrap();
     tiers(true).await;
     eventually("the bookies to drop the records", async || {
-        (tiers(false).await.local_start.0 == COUNT as i64).then_some(())
+        (tiers(false).await.local_start == COUNT as i64).then_some(())
     })
     .await;
     let node = restart(node, config("b")).await;

@@ -2,7 +2,6 @@
 
 use tidemill_broker_core::api::{FetchPartition, FetchRequest};
 use tidemill_offload::{Faults, MemoryStore};
-use tidemill_types::Offset;
 
 use super::*;
 
@@ -33,7 +32,7 @@ impl Tiered {
         let tiers = async |upload| first.core.offload().partition_tiers(&ctx(), "cold", 0, upload).await;
         tiers(true).await.unwrap();
         eventually("the bookies to drop the record", async || {
-            (tiers(false).await.unwrap().local_start == Offset(1)).then_some(())
+            (tiers(false).await.unwrap().local_start == 1).then_some(())
         })
         .await;
         within("a drain", first.handle.stop()).await;
