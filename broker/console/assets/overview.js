@@ -40,11 +40,12 @@ function diskUse(bookie, disk) {
 function members(cluster, disks) {
   const up = (ok, text) => h("span", { class: ok ? "good" : "bad" }, text);
   const { repair, offload } = cluster;
+  const withRole = (role) => cluster.members.filter((m) => m.role === role).sort((a, b) => (a.name > b.name) - (a.name < b.name));
   return h("div", { class: "grid wide" },
     section("Brokers", table(["Name", "State", numeric("Partitions")],
-      cluster.brokers.map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
+      withRole("broker").map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
     section("Bookies", table(["Name", "State", numeric("Ledgers"), "Disk use"],
-      cluster.bookies.map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), diskUse(b, disks[b.id])]))),
+      withRole("bookie").map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), diskUse(b, disks[b.id])]))),
     section("Metadata quorum", table(["Address", "Role"],
       cluster.quorum.map((m) => [m.address, up(m.reachable, m.reachable ? m.role : "unreachable")]))),
     section("Repairs", repair?.ledgers > 0

@@ -1263,8 +1263,8 @@ further("a broker whose figures are missing is named", async () => {
 further("the overview shows disk use, and does not wait for it", async () => {
   let release;
   const released = new Promise((resolve) => { release = resolve; });
-  const { bookies } = await (await fetch(`${cluster.url}api/cluster`)).json();
-  const { id } = bookies.find((bookie) => bookie.name === "bookie-0");
+  const { members } = await (await fetch(`${cluster.url}api/cluster`)).json();
+  const { id } = members.find((member) => member.name === "bookie-0");
   await page.route("**/api/disks?", async (route) => {
     await released;
     await route.fulfill({ json: { [id]: { totalBytes: 200 * 2 ** 30, freeBytes: 50 * 2 ** 30 } } });
@@ -1280,8 +1280,8 @@ further("the overview shows disk use, and does not wait for it", async () => {
 further("the table of bookies fits a window of 1,280 pixels", async () => {
   await page.route("**/api/cluster?", async (route) => {
     const json = await (await route.fetch()).json();
-    const bookies = json.bookies.map((bookie, i) => ({ ...bookie, name: `production-eu-bookie-${i}`, state: "ro", load: 123_456 }));
-    await route.fulfill({ json: { ...json, bookies } });
+    const members = json.members.filter((member) => member.role === "bookie").map((bookie, i) => ({ ...bookie, name: `production-eu-bookie-${i}`, state: "ro", load: 123_456 }));
+    await route.fulfill({ json: { ...json, members } });
   });
   await page.setViewportSize({ width: 1280, height: 760 });
   await page.goto(cluster.url);

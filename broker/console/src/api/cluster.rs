@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_broker_core::{
-    api::{HealthReason, HealthReport, Problem, Severity},
-    names::address,
-};
-use tidemill_types::MemberRole;
+use tidemill_broker_core::api::{HealthReason, HealthReport, Problem, Severity};
+use tidemill_proto::v1::ClusterStatusResponse;
 
-use super::{Call, PAGE, Reply, lists, progress, render};
+use super::{Call, PAGE, Reply, progress, render};
 
 /// How long the status may take after a broker has reported that the quorum does not respond.
 const STATUS_GRACE: Duration = Duration::from_secs(2);
@@ -40,44 +37,12 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
     } else {
         call.broker.admin().cluster_status(&call.ctx).await?
     };
-    let members = |role| -> Vec<Value> {
-        let mut members: Vec<_> = status.members.iter().filter(|(m, _)| m.role == role).collect();
-        members.sort_by_key(|(m, _)| &m.name);
-        let describe = |(m, load): &(tidemill_types::Member, u64)| {
-            json!({
-                "id": m.id.to_string(),
-                "name": m.name,
-                "address": address(&m.endpoint),
-                "zone": m.zone,
-                "node": m.node,
-                "live": m.session.is_some(),
-                "state": format!("{:?}", m.state).to_lowercase(),
-                "freeBytes": m.free_bytes,
-                "load": load,
-            })
-        };
-        members.into_iter().map(describe).collect()
-    };
-    let voter = |m: &tidemill_broker_core::api::QuorumMember| json!({ "address": m.address, "role": m.role, "reachable": m.reachable, "applied": m.applied });
     let offload = call.broker.offload().offload_status(&call.ctx)?;
-    Ok(json!({
-        "id": status.cluster.to_string(),
-        "topics": status.topics,
-        "partitions": status.partitions,
-        "withoutOwner": status.partitions_without_owner,
-        "underReplicated": status.under_replicated,
-        "quorumTimeMs": status.quorum_time_ms,
-        "divergent": status.repair.map_or(0, |r| r.divergent),
-        "problems": report.of(Severity::Failure).map(|p| &p.message).collect::<Vec<_>>(),
-        "health": health(&report),
-        "missing": lists::missing(&missing),
-        "stuck": progress::stuck(&stuck),
-        "brokers": members(MemberRole::Broker),
-        "bookies": members(MemberRole::Bookie),
-        "quorum": status.quorum.iter().map(voter).collect::<Vec<_>>(),
-        "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck, "oldestMs": r.oldest_ms, "waitingMs": r.waiting_ms })),
-        "offload": offload.map(|o| json!({ "url": o.url, "healthy": o.healthy, "error": o.error })),
-    }))
+    let mut reply = render::message(&ClusterStatusResponse { offload, ..status })?;
+    reply["health"] = health(&report);
+    reply["missing"] = render::rows(&missing)?;
+    reply["stuck"] = progress::stuck(&stuck);
+    Ok(reply)
 }
 
 /// The disk space of the bookies that respond, by id. It is separate from the status, which must not wait for a frozen bookie.

@@ -4,15 +4,19 @@ use std::{fmt::Display, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
 use tidemill_ledger::transport::DiskSpace;
+use tidemill_proto::v1;
 use tidemill_types::{
     BookieState, ErrorCode, LedgerRecord, Member, MemberId, MemberRole,
     meta::{Answer, Command, Query, Rejection},
 };
 
-use super::{Admin, ledgers::PAGE};
+use super::{
+    Admin,
+    ledgers::{self, PAGE},
+    members,
+};
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::BookieUsage,
     deadline::Deadline,
     error::{RequestError, quoted},
     metadata::Metadata,
@@ -66,7 +70,7 @@ impl Admin {
         &'a self,
         ctx: &'a RequestContext,
         bookie: &'a str,
-    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             let bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
@@ -83,7 +87,7 @@ impl Admin {
         ctx: &'a RequestContext,
         bookie: &'a str,
         undo: bool,
-    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, RequestError>> {
         Box::pin(async move {
             use BookieState::{Draining, Limbo, Lost, Retired, Ro, Rw};
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
@@ -117,7 +121,7 @@ impl Admin {
         &'a self,
         ctx: &'a RequestContext,
         uuid: &'a str,
-    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
@@ -142,7 +146,7 @@ impl Admin {
         &'a self,
         ctx: &'a RequestContext,
         uuid: &'a str,
-    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::RetireBookieResponse, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
@@ -160,7 +164,8 @@ impl Admin {
                     ));
                 }
             }
-            self.usage(ctx, bookie).await
+            let retired = bookie.state == BookieState::Retired;
+            Ok(v1::RetireBookieResponse { retired, bookie: Some(self.usage(ctx, bookie).await?) })
         })
     }
 
@@ -208,7 +213,7 @@ impl Admin {
     }
 
     /// The pages are read one after another, so the totals are approximate. The quorum's own count decides a retirement.
-    async fn usage(&self, ctx: &RequestContext, bookie: Member) -> Result<BookieUsage, RequestError> {
+    async fn usage(&self, ctx: &RequestContext, bookie: Member) -> Result<v1::BookieNeeds, RequestError> {
         let id = bookie.id;
         let placement = ctx.deadline.at_most(LEADER_TIMEOUT).bound(self.metadata.client().placement()).await;
         let drains = placement.ok().flatten().unwrap_or_default().drains;
@@ -218,22 +223,22 @@ impl Admin {
             .into_iter()
             .find(|drain| drain.bookie == id.0.as_bytes() && drain.draining == is_draining)
             .filter(|_| !matches!(bookie.state, BookieState::Lost | BookieState::Retired));
-        let mut usage =
-            BookieUsage { bookie, references: 0, ledgers: 0, bytes: 0, examples: Vec::new(), drain };
+        let mut usage = v1::BookieNeeds { drain: drain.map(members::drain), ..v1::BookieNeeds::default() };
         let visit = |r: LedgerRecord| {
             usage.ledgers += 1;
-            usage.references += r.fragments.iter().filter(|f| f.ensemble.contains(&id)).count() as u64;
-            usage.references += u64::from(r.repair.as_ref().is_some_and(|repair| repair.target == id));
+            usage.named += r.fragments.iter().filter(|f| f.ensemble.contains(&id)).count() as u64;
+            usage.named += u64::from(r.repair.as_ref().is_some_and(|repair| repair.target == id));
             usage.bytes += r.length.unwrap_or(0);
-            if usage.examples.len() < EXAMPLES {
+            if usage.needs.len() < EXAMPLES {
                 let topic = self.metadata.topic_name_of(r.partition.topic).unwrap_or_default();
-                usage.examples.push((r, topic));
+                let why = if r.repair.is_some() { "repairing" } else { ledgers::state(r.state) }.to_owned();
+                usage.needs.push(v1::BookieNeed { ledger: r.id.0, topic, partition: r.partition.index, why });
             }
             true
         };
         self.scan_ledgers(ctx, None, |after| Query::LedgersOf { bookie: id, after, limit: PAGE }, visit)
             .await?;
-        Ok(usage)
+        Ok(v1::BookieNeeds { member: Some(members::member(&bookie, usage.ledgers)), ..usage })
     }
 }
 

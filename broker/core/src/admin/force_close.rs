@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::{ForceCloseError, LostRecords, force_close, forecast_loss};
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode, LedgerId,
     meta::{Answer, Query},
@@ -10,7 +11,6 @@ use tidemill_types::{
 use super::Admin;
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::LedgerInfo,
     audit::Change,
     error::RequestError,
 };
@@ -26,7 +26,7 @@ impl Admin {
         id: LedgerId,
         accept_loss: bool,
         dry_run: bool,
-    ) -> BoxFuture<'a, Result<(LedgerInfo, Vec<LostRecords>), RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::ForceCloseLedgerResponse, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             if !accept_loss && !dry_run {
@@ -63,7 +63,9 @@ impl Admin {
                     })
                     .await?
             };
-            Ok((self.ledger_info(record), lost))
+            let lost =
+                lost.iter().map(|l| v1::LostRecords { from: l.from.0, to: l.to.map(|o| o.0) }).collect();
+            Ok(v1::ForceCloseLedgerResponse { ledger: Some(self.show_ledger(&record, &[])), lost })
         })
     }
 }

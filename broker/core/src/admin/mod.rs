@@ -8,6 +8,7 @@ mod empty;
 mod force_close;
 mod ledgers;
 mod lookups;
+pub(crate) mod members;
 mod partition;
 mod placement;
 mod queue_rules;

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
+use tidemill_proto::v1;
 use tidemill_types::PartitionId;
 
 use super::{Admin, describe::partition_info};
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::{LedgerInfo, OwnerStatus, PartitionDescription},
+    api::{OwnerStatus, PartitionDescription},
     error::RequestError,
     ownership::table::Held,
     peers::Forwarded,
@@ -66,10 +67,10 @@ impl Admin {
                     compaction: log.and_then(|l| l.describe().compaction),
                 }
             });
-            let chain = view.ledgers.into_iter().zip(&view.partition.chain);
-            let chain = chain.map(|(record, link)| LedgerInfo {
-                base_offset: Some(link.base_offset),
-                ..self.ledger_info(record)
+            let chain = view.ledgers.iter().zip(&view.partition.chain);
+            let chain = chain.map(|(record, link)| v1::Ledger {
+                base_offset: link.base_offset.0,
+                ..self.show_ledger(record, &[])
             });
             let chain = chain.collect();
             Ok(PartitionDescription {

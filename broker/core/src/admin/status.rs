@@ -4,28 +4,29 @@ use std::collections::{BTreeSet, HashMap};
 
 use futures::future::BoxFuture;
 use tidemill_meta_client::MetaStatus;
+use tidemill_proto::v1::{ClusterStatusResponse, QuorumMember};
 use tidemill_types::{
-    LedgerRecord, Member, MemberId,
+    LedgerRecord, MemberId,
     meta::{Answer, Query},
 };
 
-use super::{Admin, ledgers::PAGE};
+use super::{Admin, ledgers::PAGE, members};
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::{ClusterStatus, QuorumMember},
     error::RequestError,
     metadata::live_owner,
 };
 
 impl Admin {
     /// Returns the cluster's members, its size, and the state of its replication and its quorum. It reads every ledger's metadata.
+    /// The caller adds `offload`.
     ///
     /// # Errors
     /// The quorum is unavailable.
     pub fn cluster_status<'a>(
         &'a self,
         ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<ClusterStatus, RequestError>> {
+    ) -> BoxFuture<'a, Result<ClusterStatusResponse, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             let Answer::Cluster(info) = self.metadata.read(ctx, Query::Cluster).await? else {
@@ -50,11 +51,11 @@ impl Admin {
                 }
             }
             let (topics, partitions, ledgers) = info.counts;
-            Ok(ClusterStatus {
-                cluster: self.node.cluster_id(),
+            Ok(ClusterStatusResponse {
+                cluster: self.node.cluster_id().to_string(),
                 members: table
                     .members()
-                    .map(|m| (Member::clone(m), load.get(&m.id).copied().unwrap_or(0)))
+                    .map(|m| members::member(m, load.get(&m.id).copied().unwrap_or(0)))
                     .collect(),
                 topics,
                 partitions,
@@ -62,13 +63,15 @@ impl Admin {
                 under_replicated: replicas.under_replicated + replicas.unavailable_singles(),
                 partitions_without_owner,
                 quorum_time_ms: info.wall_ms,
-                repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair),
+                repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair).map(members::repair),
                 drains: reports
                     .iter()
                     .find_map(|(_, s)| s.as_ref()?.placement.as_ref())
-                    .map(|placement| placement.drains.clone())
+                    .map(|placement| placement.drains.iter().cloned().map(members::drain).collect())
                     .unwrap_or_default(),
                 quorum: quorum(&reports),
+                offload: None,
+                stale: false,
             })
         })
     }

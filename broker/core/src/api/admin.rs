@@ -2,12 +2,9 @@
 
 use std::collections::HashMap;
 
-use tidemill_ledger::Holds;
-use tidemill_meta_client::{DrainStatus, RepairStatus};
 use tidemill_partition_log::{CompactionStatus, LogState};
-use tidemill_types::{
-    BookieId, ClusterId, Epoch, LedgerId, LedgerRecord, Member, MemberId, Offset, TopicRecord,
-};
+use tidemill_proto::v1;
+use tidemill_types::{ClusterId, Epoch, LedgerId, Member, Offset, TopicRecord};
 
 /// A topic with its partitions.
 #[derive(Clone, Debug)]
@@ -73,7 +70,7 @@ pub struct PartitionDescription {
     /// From the owner, or from the metadata alone if the owner did not respond.
     pub status: OwnerStatus,
     /// Its ledgers, oldest first.
-    pub chain: Vec<LedgerInfo>,
+    pub chain: Vec<v1::Ledger>,
 }
 
 /// A partition after records were deleted.
@@ -83,21 +80,6 @@ pub struct Truncated {
     pub log_start: Offset,
     /// The offset after the last acknowledged record.
     pub high_watermark: Offset,
-}
-
-/// A ledger.
-#[derive(Clone, Debug)]
-pub struct LedgerInfo {
-    /// Its metadata.
-    pub record: LedgerRecord,
-    /// The name of its topic; empty if the topic is gone.
-    pub topic: String,
-    /// Its first offset, if it is part of a partition's chain.
-    pub base_offset: Option<Offset>,
-    /// The names of the bookies in its fragments.
-    pub bookie_names: HashMap<MemberId, String>,
-    /// What each bookie stores. Filled only when a single ledger is requested.
-    pub replicas: Vec<(BookieId, Holds)>,
 }
 
 /// Selects ledgers.
@@ -113,65 +95,4 @@ pub struct LedgerQuery {
     pub after: Option<LedgerId>,
     /// Maximum number of ledgers; 0 selects the default.
     pub limit: u32,
-}
-
-/// The ledgers that still depend on a bookie.
-#[derive(Clone, Debug)]
-pub struct BookieUsage {
-    /// The bookie.
-    pub bookie: Member,
-    /// Fragments and repairs that refer to it. It can be retired at 0.
-    pub references: u64,
-    /// Ledgers that refer to it.
-    pub ledgers: u64,
-    /// Payload bytes of the closed ones.
-    pub bytes: u64,
-    /// The first of these ledgers, each with the name of its topic.
-    pub examples: Vec<(LedgerRecord, String)>,
-    /// The progress of its drain, or the estimate for one, if the quorum's leader reports it.
-    pub drain: Option<DrainStatus>,
-}
-
-/// The state of a whole cluster.
-#[derive(Clone, Debug)]
-pub struct ClusterStatus {
-    /// The cluster's id.
-    pub cluster: ClusterId,
-    /// Each member with its load: partitions for a broker, ledgers for a bookie.
-    pub members: Vec<(Member, u64)>,
-    /// The number of topics.
-    pub topics: u64,
-    /// The number of partitions.
-    pub partitions: u64,
-    /// The number of ledgers.
-    pub ledgers: u64,
-    /// Ledgers that lack replicas or are unchecked after a recovery.
-    pub under_replicated: u64,
-    /// Partitions without a live owner.
-    pub partitions_without_owner: u64,
-    /// The quorum's clock, in milliseconds since the Unix epoch.
-    pub quorum_time_ms: i64,
-    /// Reported by the quorum's leader.
-    pub repair: Option<RepairStatus>,
-    /// The progress or the estimate of each bookie's drain, also from the leader.
-    pub drains: Vec<DrainStatus>,
-    /// The members of the metadata quorum.
-    pub quorum: Vec<QuorumMember>,
-}
-
-/// A member of the metadata quorum.
-#[derive(Clone, Debug, Default)]
-pub struct QuorumMember {
-    /// Its `host:port`.
-    pub address: String,
-    /// Its raft role, or `unreachable`.
-    pub role: String,
-    /// Its raft term.
-    pub term: u64,
-    /// The index of the last log entry that it applied.
-    pub applied: u64,
-    /// It responded.
-    pub reachable: bool,
-    /// It is a voter.
-    pub voter: bool,
 }

@@ -1,7 +1,6 @@
 //! The cluster's health.
 
 pub use tidemill_types::health::{HealthReason, ReportedReason, Severity};
-use tidemill_types::{ClusterId, Member};
 
 /// The page for a reason that only a later version knows.
 const GENERAL_RUNBOOK: &str = "docs/ops/health.md";
@@ -66,13 +65,4 @@ impl HealthReport {
     pub fn has(&self, reason: HealthReason) -> bool {
         self.findings.iter().any(|finding| finding.reason == reason)
     }
-}
-
-/// The members as a broker last knew them.
-#[derive(Clone, Debug)]
-pub struct LastKnownMembers {
-    /// The cluster's ID.
-    pub cluster: ClusterId,
-    /// Each with the number of partitions that it owned. Only the quorum knows the ledgers of a bookie.
-    pub members: Vec<(Member, u64)>,
 }

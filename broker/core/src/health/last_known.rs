@@ -3,25 +3,26 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
-use tidemill_types::{Member, MemberId};
+use tidemill_proto::v1::ClusterStatusResponse;
+use tidemill_types::MemberId;
 
 use super::{Diagnostics, check::Purpose};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::LastKnownMembers,
+    admin::members::member,
     error::RequestError,
     metadata::live_owner,
 };
 
 impl Diagnostics {
-    /// `None` if the quorum responds, which the caller should then ask.
+    /// A status with only the members. `None` if the quorum responds, which the caller should then ask.
     ///
     /// # Errors
     /// The request is not authorized.
     pub fn members_without_quorum<'a>(
         &'a self,
         ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Option<LastKnownMembers>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Option<ClusterStatusResponse>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             if self.reach_quorum(ctx, Purpose::Request).await.is_ok() {
@@ -32,8 +33,13 @@ impl Diagnostics {
             for owner in table.partitions().filter_map(|partition| live_owner(partition, &table)) {
                 *owned.entry(owner.id).or_default() += 1;
             }
-            let members = table.members().map(|m| (Member::clone(m), owned.get(&m.id).copied().unwrap_or(0)));
-            Ok(Some(LastKnownMembers { cluster: self.node.cluster_id(), members: members.collect() }))
+            let members = table.members().map(|m| member(m, owned.get(&m.id).copied().unwrap_or(0)));
+            Ok(Some(ClusterStatusResponse {
+                cluster: self.node.cluster_id().to_string(),
+                members: members.collect(),
+                stale: true,
+                ..ClusterStatusResponse::default()
+            }))
         })
     }
 }

@@ -9,8 +9,6 @@ pub(crate) mod group;
 pub(crate) mod group_config;
 pub(crate) mod handler;
 pub(crate) mod health;
-pub(crate) mod ledger;
-pub(crate) mod member;
 pub(crate) mod membership;
 pub(crate) mod messages;
 pub(crate) mod mirror;

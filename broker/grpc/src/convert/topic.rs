@@ -1,14 +1,13 @@
-//! Topics and partitions.
+//! Topics, partitions and their brokers.
 
 use tidemill_broker_core::{
     RequestError,
     api::{Existing, OwnerStatus, PartitionDescription, PartitionInfo, TopicInfo},
+    names::address,
 };
 use tidemill_partition_log::{CompactionStatus, LogState};
 use tidemill_proto::v1;
-use tidemill_types::Offset;
-
-use super::ledger;
+use tidemill_types::{Member, Offset};
 
 /// The `if_exists` of a request to create a topic or queue.
 pub(crate) fn existing(if_exists: i32) -> Result<Option<Existing>, RequestError> {
@@ -35,6 +34,17 @@ pub(crate) fn to_proto(t: TopicInfo) -> v1::Topic {
     }
 }
 
+/// A broker as clients see it.
+pub(crate) fn broker(m: &Member) -> v1::Broker {
+    v1::Broker {
+        name: m.name.clone(),
+        address: address(&m.endpoint),
+        live: m.session.is_some(),
+        zone: m.zone.clone(),
+        id: m.id.to_string(),
+    }
+}
+
 fn growth(g: tidemill_types::growth::Growth) -> v1::Growth {
     let marks = g.marks.into_iter().map(|mark| mark.map_or(-1, |mark| mark.0)).collect();
     v1::Growth { from: g.from, to: g.to, marks }
@@ -57,7 +67,7 @@ pub(crate) fn description(d: PartitionDescription) -> v1::DescribePartitionRespo
         log_start: d.status.log_start.0,
         high_watermark: d.status.high_watermark.map_or(-1, |o| o.0),
         state: state.to_owned(),
-        chain: d.chain.iter().map(ledger::to_proto).collect(),
+        chain: d.chain,
         deleted: d.status.deleted,
         compaction: d.status.compaction.map(|c| v1::Compaction {
             dirty_permille: c.dirty_permille.map(Into::into),

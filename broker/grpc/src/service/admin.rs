@@ -2,11 +2,11 @@
 
 use tidemill_broker_core::{Broker, BrokerSlot, api::LedgerQuery};
 use tidemill_proto::v1::{self, admin_server::Admin};
-use tidemill_types::{BookieState, LedgerId, Offset};
+use tidemill_types::{LedgerId, Offset};
 use tonic::Request;
 
 use super::dispatch::{Reply, call_admin, call_admin_list, call_diagnostic, object_list_bytes};
-use crate::convert::{health, ledger, member, offload, optional, statistics, topic};
+use crate::convert::{health, offload, optional, statistics, topic};
 
 /// The service.
 pub(crate) struct AdminService(pub(crate) BrokerSlot);
@@ -56,14 +56,9 @@ impl Admin for AdminService {
             if r.allow_stale
                 && let Some(known) = broker.diagnostics().members_without_quorum(&ctx).await?
             {
-                return Ok(v1::ClusterStatusResponse {
-                    cluster: known.cluster.to_string(),
-                    members: known.members.iter().map(|(m, load)| member::to_proto(m, *load)).collect(),
-                    stale: true,
-                    ..v1::ClusterStatusResponse::default()
-                });
+                return Ok(known);
             }
-            let status = member::cluster_status(broker.admin().cluster_status(&ctx).await?);
+            let status = broker.admin().cluster_status(&ctx).await?;
             Ok(v1::ClusterStatusResponse { offload: broker.offload().offload_status(&ctx)?, ..status })
         })
         .await
@@ -184,8 +179,7 @@ impl Admin for AdminService {
                 after: optional(LedgerId(r.after)),
                 limit: r.limit,
             };
-            let found = broker.admin().list_ledgers(&ctx, &query).await?;
-            Ok(v1::ListLedgersResponse { ledgers: found.iter().map(ledger::to_proto).collect() })
+            Ok(v1::ListLedgersResponse { ledgers: broker.admin().list_ledgers(&ctx, &query).await? })
         })
         .await
     }
@@ -215,7 +209,7 @@ impl Admin for AdminService {
     async fn drain_bookie(&self, request: Request<v1::DrainBookieRequest>) -> Reply<v1::DrainBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let usage = broker.admin().drain_bookie(&ctx, &r.bookie, r.undo).await?;
-            Ok(v1::DrainBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
+            Ok(v1::DrainBookieResponse { bookie: Some(usage) })
         })
         .await
     }
@@ -226,7 +220,7 @@ impl Admin for AdminService {
     ) -> Reply<v1::MarkBookieLostResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let usage = broker.admin().mark_bookie_lost(&ctx, &r.bookie).await?;
-            Ok(v1::MarkBookieLostResponse { bookie: Some(ledger::bookie_usage(usage)) })
+            Ok(v1::MarkBookieLostResponse { bookie: Some(usage) })
         })
         .await
     }
@@ -236,9 +230,7 @@ impl Admin for AdminService {
         request: Request<v1::RetireBookieRequest>,
     ) -> Reply<v1::RetireBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let usage = broker.admin().retire_bookie(&ctx, &r.bookie).await?;
-            let retired = usage.bookie.state == BookieState::Retired;
-            Ok(v1::RetireBookieResponse { retired, bookie: Some(ledger::bookie_usage(usage)) })
+            broker.admin().retire_bookie(&ctx, &r.bookie).await
         })
         .await
     }
@@ -249,7 +241,7 @@ impl Admin for AdminService {
     ) -> Reply<v1::DescribeBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let usage = broker.admin().describe_bookie(&ctx, &r.bookie).await?;
-            Ok(v1::DescribeBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
+            Ok(v1::DescribeBookieResponse { bookie: Some(usage) })
         })
         .await
     }
@@ -259,11 +251,7 @@ impl Admin for AdminService {
         request: Request<v1::ForceCloseLedgerRequest>,
     ) -> Reply<v1::ForceCloseLedgerResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let (closed, lost) =
-                broker.admin().force_close_ledger(&ctx, LedgerId(r.ledger), r.accept_loss, r.dry_run).await?;
-            let lost =
-                lost.iter().map(|l| v1::LostRecords { from: l.from.0, to: l.to.map(|o| o.0) }).collect();
-            Ok(v1::ForceCloseLedgerResponse { ledger: Some(ledger::to_proto(&closed)), lost })
+            broker.admin().force_close_ledger(&ctx, LedgerId(r.ledger), r.accept_loss, r.dry_run).await
         })
         .await
     }

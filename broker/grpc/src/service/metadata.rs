@@ -8,7 +8,7 @@ use tonic::Request;
 use super::dispatch::{Reply, listed};
 use crate::{
     context,
-    convert::{error::status, member, topic},
+    convert::{error::status, topic},
 };
 
 /// The service.
@@ -33,7 +33,7 @@ impl Metadata for MetadataService {
             Ok(v1::DescribeResponse {
                 cluster: found.cluster.to_string(),
                 topics: found.topics.into_iter().map(topic::to_proto).collect(),
-                brokers: found.brokers.iter().map(member::broker).collect(),
+                brokers: found.brokers.iter().map(topic::broker).collect(),
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 unknown: found.unknown,
                 zone: found.zone,

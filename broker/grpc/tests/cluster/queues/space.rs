@@ -67,7 +67,7 @@ async fn acknowledged_records_are_deleted_also_after_a_stuck_message() {
         let query =
             LedgerQuery { ledger: None, topic: Some("q".into()), partition: None, after: None, limit: 0 };
         let ledgers = p.a.core.admin().list_ledgers(&ctx(), &query).await.unwrap();
-        ledgers.iter().filter_map(|ledger| ledger.record.length).sum::<u64>()
+        ledgers.iter().filter_map(|ledger| ledger.length).sum::<u64>()
     };
     eventually("less than a ledger to be left", async || (stored().await < 1 << 20).then_some(())).await;
 
