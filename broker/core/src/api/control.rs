@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use tidemill_meta_client::MetaStatus;
+use tidemill_proto::v1;
 use tidemill_types::{
     Claim, Revision, TopicControl, TopicId, TopicRecord,
     meta::{Adoption, TopicDone},
@@ -39,16 +40,7 @@ pub struct TopicState {
     /// Brokers that own at least one partition; 0 where ownership is not reported.
     pub brokers: u32,
     /// `None` where ownership is not reported, and while a partition has no owner or is moving.
-    pub ownership: Option<TopicOwnership>,
-}
-
-/// The owners of a topic's partitions once they have settled.
-#[derive(Clone, Debug)]
-pub struct TopicOwnership {
-    /// Partitions in ascending order, by the name of their broker.
-    pub partitions: std::collections::BTreeMap<String, Vec<u32>>,
-    /// One sentence for each placement setting that is not met.
-    pub unmet: Vec<String>,
+    pub ownership: Option<v1::TopicOwnership>,
 }
 
 impl TopicState {
@@ -182,15 +174,4 @@ pub enum MemberAction {
     Restart,
     /// Stop it permanently.
     Remove,
-}
-
-/// A reason why a [`MemberAction`] is not safe now.
-#[derive(Clone, Debug)]
-pub struct Obstacle {
-    /// A stable code, such as `UNDER_REPLICATED`.
-    pub code: &'static str,
-    /// How many ledgers, partitions or members it concerns.
-    pub count: u64,
-    /// The reason, for people.
-    pub message: String,
 }

@@ -3,8 +3,9 @@
 use futures::future::BoxFuture;
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::MetaTable;
+use tidemill_proto::v1;
 use tidemill_types::{
-    BookieState, Member, MemberId, MemberRole, Revision,
+    BookieState, Member, MemberId, MemberRole,
     meta::{BookieStanding, ControlAnswer, ControlQuery},
     replicas::ReplicaCount,
 };
@@ -12,7 +13,7 @@ use tidemill_types::{
 use super::Control;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{MemberAction as Action, Obstacle, QuorumStatus as Quorum},
+    api::{MemberAction as Action, QuorumStatus as Quorum},
     error::RequestError,
     metadata::{live_brokers, live_owner},
 };
@@ -21,11 +22,11 @@ use crate::{
 const MAX_LAG: u64 = 1_000;
 
 #[derive(Default)]
-struct Reasons(Vec<Obstacle>);
+struct Reasons(Vec<v1::MemberReason>);
 
 impl Reasons {
     fn add(&mut self, code: &'static str, count: u64, message: impl Into<String>) {
-        self.0.push(Obstacle { code, count, message: message.into() });
+        self.0.push(v1::MemberReason { code: code.to_owned(), count, message: message.into() });
     }
 
     /// Adds a reason unless `count` is 0.
@@ -46,7 +47,7 @@ impl Control {
         ctx: &'a RequestContext,
         id: MemberId,
         action: Action,
-    ) -> BoxFuture<'a, Result<(Vec<Obstacle>, Revision), RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::CheckMemberResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let what = "check a member";
@@ -80,7 +81,11 @@ impl Control {
                 (Some(m), _) if m.role == MemberRole::Broker => broker(m, action, &table, &mut reasons),
                 _ => meta(id, action, &quorum, &mut reasons),
             }
-            Ok((reasons.0, revision))
+            Ok(v1::CheckMemberResponse {
+                safe: reasons.0.is_empty(),
+                reasons: reasons.0,
+                revision: revision.0,
+            })
         })
     }
 }

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_meta_client::MetaTable;
 use tidemill_placement::{Pins, Preference};
+use tidemill_proto::v1::{BrokerPartitions, TopicOwnership};
 use tidemill_types::{MemberRole, TopicRecord};
 
-use crate::{api::TopicOwnership, metadata::live_owner};
+use crate::metadata::live_owner;
 
 /// Returns `None` while a partition has no owner or is moving to another broker.
 pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Option<TopicOwnership> {
@@ -39,7 +40,8 @@ pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Optio
             "partitions that are pinned to {broker} are owned by other brokers until it is available"
         ));
     }
-    Some(TopicOwnership { partitions, unmet })
+    let brokers = partitions.into_iter().map(|(broker, partitions)| BrokerPartitions { broker, partitions });
+    Some(TopicOwnership { brokers: brokers.collect(), unmet_placement: unmet })
 }
 
 fn pool_shortage(topic: &TopicRecord, preference: &Preference<'_>, table: &MetaTable) -> Option<String> {

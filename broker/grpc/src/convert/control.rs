@@ -72,14 +72,7 @@ pub(crate) fn topic_state(s: TopicState) -> v1::TopicState {
         brokers: s.brokers,
         has_default_retention: s.topic.config.retention_ms.is_none(),
         waits_for_queues: s.waits_for_queues,
-        ownership: s.ownership.map(|ownership| v1::TopicOwnership {
-            brokers: ownership
-                .partitions
-                .into_iter()
-                .map(|(broker, partitions)| v1::BrokerPartitions { broker, partitions })
-                .collect(),
-            unmet_placement: ownership.unmet,
-        }),
+        ownership: s.ownership,
         config: s.config,
     }
 }

@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     BrokerSlot, RequestError,
-    api::{MemberAction, Obstacle, TopicQuery},
+    api::{MemberAction, TopicQuery},
     limits,
     names::{member_uuid, topic_name},
 };
@@ -165,14 +165,7 @@ impl Control for ControlService {
                 Ok(v1::MemberAction::Remove) => MemberAction::Remove,
                 _ => return Err(RequestError::invalid("action", r.action, "RESTART, REMOVE")),
             };
-            let (obstacles, revision) = broker.control().check_member(&ctx, member, action).await?;
-            let reason = |o: Obstacle| v1::MemberReason {
-                code: o.code.to_owned(),
-                message: o.message,
-                count: o.count,
-            };
-            let reasons: Vec<_> = obstacles.into_iter().map(reason).collect();
-            Ok(v1::CheckMemberResponse { safe: reasons.is_empty(), reasons, revision: revision.0 })
+            broker.control().check_member(&ctx, member, action).await
         })
         .await
     }
