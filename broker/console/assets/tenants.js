@@ -7,7 +7,7 @@ import { bytes, count, duration, some } from "./format.js";
 /** Each refresh asks the quorum. */
 const TENANTS_MS = 10_000;
 
-function usage({ used, limit }, format) {
+function usage(used, limit, format) {
   if (limit == null) return [format(used), h("span", { class: "muted" }, ", no limit")];
   return [`${format(used)} of ${format(limit)}`, used >= limit && h("strong", { class: "bad" }, " (full)")];
 }
@@ -15,12 +15,12 @@ function usage({ used, limit }, format) {
 const patterns = (all) => (all.length > 0 ? all.map((pattern) => h("div", {}, code(pattern))) : h("span", { class: "muted" }, "none"));
 
 const LIMITS = [
-  ["Partitions", (t) => usage(t.partitions, count)],
-  ["Queues", (t) => usage(t.queues, count)],
-  ["On bookies", (t) => usage(t.storedBytes, bytes)],
-  ["Topic names", (t) => patterns(t.topicPatterns)],
-  ["Queue names", (t) => patterns(t.queuePatterns)],
-  ["User names", (t) => patterns(t.userPatterns)],
+  ["Partitions", (t) => usage(t.partitions, t.tenant.maxPartitions, count)],
+  ["Queues", (t) => usage(t.queues, t.tenant.maxQueues, count)],
+  ["On bookies", (t) => usage(t.storedBytes, t.tenant.maxStoredBytes, bytes)],
+  ["Topic names", (t) => patterns(t.tenant.topics)],
+  ["Queue names", (t) => patterns(t.tenant.queues)],
+  ["User names", (t) => patterns(t.tenant.users)],
 ];
 
 /** The share of the bytes with known zones that crossed them. */
@@ -44,7 +44,7 @@ function report(t) {
   return [
     missingBrokers(t.missing),
     t.unmeasuredPartitions > 0 && problem(`The sizes are incomplete: they lack ${some(t.unmeasuredPartitions, "partition")}.`),
-    section("Limits", facts(LIMITS.map(([name, cell]) => [name, cell(t.limits)])), t.limits.managed && muted("The operator manages these limits.")),
+    section("Limits", facts(LIMITS.map(([name, cell]) => [name, cell(t.status)])), t.status.tenant.managed && muted("The operator manages these limits.")),
     section("All topics and queues",
       table([...trafficHeads(), ...sizeHeads()], [[...traffic(t.total), ...sizes(t.total)]]),
       muted(`Rates cover the last ${duration(t.recentMs)}. Sizes are those of one replica.`),
@@ -73,7 +73,7 @@ export function tenants() {
     load: (state) => read("tenants", state),
     everyMs: TENANTS_MS,
     heads: ["Name", numeric("Partitions"), numeric("Queues"), numeric("On bookies"), "Topic names", "Queue names", "User names", "Managed by"],
-    row: (t) => [link("tenants", t.name), ...LIMITS.map(([, cell]) => cell(t)), t.managed && "the operator"],
+    row: (t) => [link("tenants", t.tenant.name), ...LIMITS.map(([, cell]) => cell(t)), t.tenant.managed && "the operator"],
     empty: ["There are no tenants yet. Create one with ", code("tidemill tenant set shop --names 'shop-*' --max-partitions 200"), "."],
   });
 }

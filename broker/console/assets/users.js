@@ -20,15 +20,15 @@ export function users() {
     heads: ["Name", "Identities", "Grants", "Quotas per broker", "Owner"],
     row: (u) => [
       u.name,
-      lines([u.hasToken && "generated token", u.hasPassword && "password", ...u.identities]),
-      lines(u.grants.map(code)),
+      lines([u.credentialId && "generated token", u.passwordId && "password", ...u.identities]),
+      lines([...u.grants, ...u.rabbitmqPermissions].map(code)),
       lines([
-        u.bytesIn > 0 && `${bytes(u.bytesIn)}/s in`,
-        u.bytesOut > 0 && `${bytes(u.bytesOut)}/s out`,
-        u.requests > 0 && `${count(u.requests)} requests/s`,
-        u.connections > 0 && some(u.connections, "connection"),
+        u.quotas.bytesInPerSecond > 0 && `${bytes(u.quotas.bytesInPerSecond)}/s in`,
+        u.quotas.bytesOutPerSecond > 0 && `${bytes(u.quotas.bytesOutPerSecond)}/s out`,
+        u.quotas.requestsPerSecond > 0 && `${count(u.quotas.requestsPerSecond)} requests/s`,
+        u.quotas.connections > 0 && some(u.quotas.connections, "connection"),
       ]),
-      lines([u.owner && code(u.owner)]),
+      lines([u.claim && code(u.claim.owner)]),
     ],
     empty: ["There are no users yet. Create one with ", code("tidemill user create NAME --allow read:topic:orders"), "."],
   });

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_auth::{credential, password};
+use tidemill_proto::v1;
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{
     ErrorCode,
@@ -22,7 +23,7 @@ use tidemill_types::{
 use self::built_in::Intent;
 use crate::{
     access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
-    api::{AppliedUser, CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
+    api::{CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
     audit,
     config::AuthMode,
     error::{RequestError, quoted},
@@ -108,7 +109,7 @@ impl Users {
         action: CredentialAction<'a>,
         password: &'a PasswordAction,
         precondition: Precondition<'a>,
-    ) -> BoxFuture<'a, Result<AppliedUser, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::ApplyUserResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Alter, Resource::User(spec.name.as_str()))?;
             if let CredentialAction::Rotate { keep_ms, .. } = action {
@@ -170,11 +171,16 @@ impl Users {
             let creates = precondition == Precondition::Absent || spec.claim.is_some();
             let intent = if creates { Intent::Create } else { Intent::Change };
             let (before, after) = self.change_user(ctx, &spec.name, intent, change).await?;
-            Ok(AppliedUser {
+            let secrets = token
+                .zip(generated.token())
+                .map(|(token, stored)| (token.0, stored.sqs_secret_key.0.clone()));
+            let (token, sqs_secret_key) = secrets.unwrap_or_default();
+            Ok(v1::ApplyUserResponse {
                 created: before.is_none(),
                 changed: before.as_ref() != Some(&after),
-                user: self.info(after),
-                secrets: token.zip(generated.token().map(|stored| stored.sqs_secret_key.clone())),
+                user: Some(self.info(after).into()),
+                token,
+                sqs_secret_key,
             })
         })
     }

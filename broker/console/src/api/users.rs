@@ -1,9 +1,10 @@
 //! The list of users. It contains no secret.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_broker_core::api::UserInfo;
+use tidemill_proto::v1;
 
-use super::{Call, Reply};
+use super::{Call, Reply, render};
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let mut all: Vec<UserInfo> = Vec::new();
@@ -16,21 +17,12 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
         }
     }
     let (users, total) = call.page(all, |user| user.spec.name.as_str())?;
-    let row = |UserInfo { spec, credential_id, password_id, rabbitmq, .. }: &UserInfo| {
-        let permissions =
-            rabbitmq.as_ref().map(tidemill_types::user::rabbitmq::RabbitAccess::lines).unwrap_or_default();
-        json!({
-            "name": spec.name.as_str(),
-            "identities": spec.identities.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "hasToken": credential_id.is_some(),
-            "hasPassword": password_id.is_some(),
-            "grants": spec.grants.iter().map(ToString::to_string).chain(permissions).collect::<Vec<_>>(),
-            "bytesIn": spec.quotas.bytes_in_per_second,
-            "bytesOut": spec.quotas.bytes_out_per_second,
-            "requests": spec.quotas.requests_per_second,
-            "connections": spec.quotas.connections,
-            "owner": spec.claim.as_ref().map(|claim| &claim.owner),
-        })
+    let row = |user: UserInfo| -> Reply {
+        // These texts escape what an outside system has put into a name.
+        let identities = user.spec.identities.iter().map(ToString::to_string).collect();
+        let mut row = render::message(&v1::User::from(user))?;
+        row["identities"] = identities;
+        Ok(row)
     };
-    Ok(json!({ "rows": users.iter().map(row).collect::<Vec<_>>(), "total": total }))
+    Ok(json!({ "rows": users.into_iter().map(row).collect::<Result<Value, _>>()?, "total": total }))
 }

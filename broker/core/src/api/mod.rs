@@ -35,7 +35,6 @@ mod stream;
 pub mod subjects;
 mod transactions;
 mod transform;
-mod usage;
 mod users;
 
 pub use tidemill_kafka_client::{
@@ -50,5 +49,5 @@ pub use self::{
     existing::*, fetch::*, group_overview::*, groups::*, health::*, json::*, messages::*,
     mirror_omissions::*, mirror_source::*, mirror_tools::*, mirrors::*, produce::*, progress::*,
     publisher::*, queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*,
-    usage::*, users::*,
+    users::*,
 };

@@ -1,5 +1,6 @@
 //! The arguments and results of the operations on users.
 
+use tidemill_proto::v1;
 use tidemill_types::{
     Claim,
     user::{
@@ -142,19 +143,6 @@ pub enum Precondition<'a> {
     Unchanged(&'a UserInfo),
 }
 
-/// The result of [`Users::apply_user`](crate::Users::apply_user).
-#[derive(Clone, Debug)]
-pub struct AppliedUser {
-    /// The user after the change.
-    pub user: UserInfo,
-    /// Whether it is new.
-    pub created: bool,
-    /// Whether anything was stored.
-    pub changed: bool,
-    /// The generated token and SQS secret key.
-    pub secrets: Option<(Secret<String>, Secret<String>)>,
-}
-
 impl From<UserRecord> for UserInfo {
     fn from(user: UserRecord) -> Self {
         let UserRecord { name, identities, grants, quotas, claim, credential, .. } = user;
@@ -166,6 +154,27 @@ impl From<UserRecord> for UserInfo {
             password_id: tidemill_auth::password::id(&credential),
             has_imported_hash: credential.imported().is_some(),
             rabbitmq: credential.rabbitmq().cloned(),
+        }
+    }
+}
+
+impl From<UserInfo> for v1::User {
+    fn from(user: UserInfo) -> Self {
+        let spec = user.spec;
+        let (previous_credential_id, previous_credential_expires_ms) =
+            user.previous_credential.unwrap_or_default();
+        Self {
+            name: spec.name.to_string(),
+            identities: spec.identities.into_iter().map(Into::into).collect(),
+            grants: spec.grants.iter().map(Grant::to_string).collect(),
+            quotas: Some(spec.quotas.into()),
+            claim: spec.claim.map(|claim| v1::UserClaim { uid: claim.uid, owner: claim.owner }),
+            credential_id: user.credential_id.unwrap_or_default(),
+            password_id: user.password_id.unwrap_or_default(),
+            rabbitmq_permissions: user.rabbitmq.map(|access| access.lines()).unwrap_or_default(),
+            previous_credential_id,
+            previous_credential_expires_ms,
+            lacks_sqs_secret_key: user.lacks_sqs_key,
         }
     }
 }
@@ -188,33 +197,4 @@ pub enum UserChange {
     Grants(Vec<Grant>),
     /// It is deleted.
     Deletion,
-}
-
-/// Some bindings, alternates and dead-letter routes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RouteSummary {
-    /// How many there are.
-    pub count: u64,
-    /// Describes the first few.
-    pub examples: Vec<String>,
-}
-
-impl RouteSummary {
-    const MAX_EXAMPLES: usize = 5;
-
-    pub(crate) fn add(&mut self, describe: impl FnOnce() -> String) {
-        self.count += 1;
-        if self.examples.len() < Self::MAX_EXAMPLES {
-            self.examples.push(describe());
-        }
-    }
-}
-
-/// The result of [`Exchanges::check_routes`](crate::Exchanges::check_routes).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RouteCheck {
-    /// The routes that the change would stop, or without a change those that are stopped.
-    pub stopped: RouteSummary,
-    /// The stopped routes that the change would restart.
-    pub restarted: RouteSummary,
 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_meta_client::MetaTable;
+use tidemill_proto::v1::RouteSummary;
 use tidemill_queue::{Options, keys};
 use tidemill_routing::Hop;
 use tidemill_runtime::background::Next;
@@ -14,7 +15,6 @@ use tokio::time::Instant;
 use super::{Exchanges, inspect::CHUNK};
 use crate::{
     access::{Owners, Stop, owner_name},
-    api::RouteSummary,
     queues::{OwnedRoute, all_queues},
 };
 
@@ -24,6 +24,15 @@ const MIN_PAUSE: Duration = Duration::from_secs(1);
 const RECHECK: Duration = Duration::from_secs(5);
 /// How often everything is checked again otherwise, if the metadata has changed.
 const IDLE_RECHECK: Duration = Duration::from_secs(60);
+/// The most routes that a summary describes.
+const MAX_EXAMPLES: usize = 5;
+
+pub(super) fn add_route(summary: &mut RouteSummary, route: OwnedRoute<'_>, stop: &Stop) {
+    summary.count += 1;
+    if summary.examples.len() < MAX_EXAMPLES {
+        summary.examples.push(format!("{route}: {stop}"));
+    }
+}
 
 /// The routes that are stopped.
 #[derive(Default, PartialEq)]
@@ -37,12 +46,9 @@ pub(crate) struct StoppedRoutes {
 
 impl StoppedRoutes {
     fn add(&mut self, table: &MetaTable, route: OwnedRoute<'_>, stop: Stop) {
-        let describe = || format!("{route}: {stop}");
-        self.all.add(describe);
-        self.by_user
-            .entry(owner_name(route.owner().unwrap_or_default()).to_owned())
-            .or_default()
-            .add(describe);
+        let owner = owner_name(route.owner().unwrap_or_default());
+        add_route(&mut self.all, route, &stop);
+        add_route(self.by_user.entry(owner.to_owned()).or_default(), route, &stop);
         if let Some(policy) = route.policy(table).filter(|policy| self.of_policy(policy).is_none()) {
             self.policies.push((policy, stop));
         }

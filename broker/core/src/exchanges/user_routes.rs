@@ -1,12 +1,13 @@
 //! Tells which routes of a user are stopped, and which ones a change of the user would stop or restart.
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1::{self, RouteSummary};
 use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials, UserName, UserRecord};
 
-use super::Exchanges;
+use super::{Exchanges, stopped::add_route};
 use crate::{
     access::{Permission, RequestContext, Resource, Stop, authorize, owner_name},
-    api::{RouteCheck, UserChange},
+    api::UserChange,
     error::RequestError,
 };
 
@@ -43,46 +44,44 @@ impl Exchanges {
         ctx: &'a RequestContext,
         name: &'a UserName,
         change: Option<UserChange>,
-    ) -> BoxFuture<'a, Result<RouteCheck, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::CheckRoutesResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
-            if self.catalog.access().owners().is_none() {
-                return Ok(RouteCheck::default());
-            }
-            let mut check = match change {
+            let [mut stopped, mut restarted] = match change {
+                _ if self.catalog.access().owners().is_none() => Default::default(),
                 Some(change) => self.effect_of(ctx, name, change).await?,
-                None => self.stopped_now(ctx, name).await?,
+                None => [self.stopped_now(ctx, name).await?, RouteSummary::default()],
             };
             let kinds = [Resource::Topic(""), Resource::Group(""), Resource::Exchange("")];
             if !kinds.into_iter().all(|kind| ctx.may_describe_all(kind)) {
-                check.stopped.examples.clear();
-                check.restarted.examples.clear();
+                stopped.examples.clear();
+                restarted.examples.clear();
             }
-            Ok(check)
+            Ok(v1::CheckRoutesResponse { stopped: Some(stopped), restarted: Some(restarted) })
         })
     }
 
     /// The answer for all users is exact, because clients compare it before and after a change of a route.
-    async fn stopped_now(&self, ctx: &RequestContext, name: &UserName) -> Result<RouteCheck, RequestError> {
+    async fn stopped_now(&self, ctx: &RequestContext, name: &UserName) -> Result<RouteSummary, RequestError> {
         self.catalog.access().refresh_users().await?;
-        let stopped = if name.is_everyone() {
+        Ok(if name.is_everyone() {
             self.metadata.refresh_metadata(ctx).await?;
             self.exact_stopped_routes().await.all.clone()
         } else {
             self.stopped_routes().await.by_user.get(name.as_str()).cloned().unwrap_or_default()
-        };
-        Ok(RouteCheck { stopped, ..RouteCheck::default() })
+        })
     }
 
+    /// The routes that stop, and those that restart.
     async fn effect_of(
         &self,
         ctx: &RequestContext,
         name: &UserName,
         change: UserChange,
-    ) -> Result<RouteCheck, RequestError> {
+    ) -> Result<[RouteSummary; 2], RequestError> {
         self.metadata.refresh_metadata(ctx).await?;
         let [before, after] = self.catalog.access().owners_around(|users| apply(change, name, users)).await?;
-        let mut check = RouteCheck::default();
+        let (mut stopped, mut restarted) = (RouteSummary::default(), RouteSummary::default());
         self.visit_routes(&mut |table, route| {
             if !name.is_everyone() && route.owner().map(owner_name) != Some(name.as_str()) {
                 return;
@@ -94,12 +93,12 @@ impl Exchanges {
                     .filter(|stop| *stop != Stop::Unknown)
             };
             match (stop(&before), stop(&after)) {
-                (None, Some(stop)) => check.stopped.add(|| format!("{route}: {stop}")),
-                (Some(stop), None) => check.restarted.add(|| format!("{route}: {stop}")),
+                (None, Some(stop)) => add_route(&mut stopped, route, &stop),
+                (Some(stop), None) => add_route(&mut restarted, route, &stop),
                 _ => {}
             }
         })
         .await;
-        Ok(check)
+        Ok([stopped, restarted])
     }
 }

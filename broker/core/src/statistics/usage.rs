@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use futures::future::{BoxFuture, join};
 use serde::{Deserialize, Serialize};
 use tidemill_meta_client::MetaTable;
+use tidemill_proto::v1::{self, UsageRow};
 use tidemill_types::{PartitionId, TopicId, TopicRecord, tenant::Tenant};
 use tokio::time::Instant;
 
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, may_describe, permits},
-    api::{MissingBroker, TenantReport, UsageRow},
+    api::MissingBroker,
     deadline::Deadline,
     error::{RequestError, quoted},
     metrics::{
@@ -73,16 +74,16 @@ fn is_listed(table: &MetaTable, topic: &TopicRecord) -> bool {
 }
 
 fn row(name: String, amounts: &Amounts, [bookie_bytes, bucket_bytes]: Stored) -> UsageRow {
-    let (written, read) = (Direction::Written.counts(amounts), Direction::Read.counts(amounts));
+    let (written, read) = (Some(Direction::Written.counts(amounts)), Some(Direction::Read.counts(amounts)));
     UsageRow { name, written, read, bookie_bytes, bucket_bytes }
 }
 
 /// The rows with the most traffic and then the largest ones, and the number of the others.
-fn busiest(mut all: Vec<(String, Amounts, Stored)>) -> (Vec<UsageRow>, usize) {
+fn busiest(mut all: Vec<(String, Amounts, Stored)>) -> (Vec<UsageRow>, u64) {
     all.sort_by_cached_key(|(name, amounts, [bookies, bucket])| {
         (Reverse(all_bytes(amounts)), Reverse(bookies.saturating_add(*bucket)), name.clone())
     });
-    let omitted = all.len().saturating_sub(MAX_ROWS);
+    let omitted = all.len().saturating_sub(MAX_ROWS) as u64;
     (
         all.into_iter().take(MAX_ROWS).map(|(name, amounts, stored)| row(name, &amounts, stored)).collect(),
         omitted,
@@ -100,7 +101,7 @@ impl Statistics {
         ctx: &'a RequestContext,
         tenants: &'a Tenants,
         name: &'a str,
-    ) -> BoxFuture<'a, Result<TenantReport, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::DescribeTenantResponse, RequestError>> {
         Box::pin(async move {
             let found =
                 tenants.list_tenants(ctx).await?.into_iter().find(|status| status.tenant.name == name);
@@ -129,16 +130,16 @@ impl Statistics {
                 }
             }
             let ((topics, omitted_topics), (users, omitted_users)) = (busiest(topics), busiest(users));
-            Ok(TenantReport {
-                total: row(name.to_owned(), &merged.recent_of(Dimension::Tenant, name), stored),
-                status,
+            Ok(v1::DescribeTenantResponse {
+                total: Some(row(name.to_owned(), &merged.recent_of(Dimension::Tenant, name), stored)),
+                status: Some(status.into()),
                 topics,
                 omitted_topics,
                 users,
                 omitted_users,
                 recent_ms: WINDOW.as_secs() * 1_000,
-                written_since_start: Direction::Written.counts(&merged.since_start),
-                read_since_start: Direction::Read.counts(&merged.since_start),
+                written_since_start: Some(Direction::Written.counts(&merged.since_start)),
+                read_since_start: Some(Direction::Read.counts(&merged.since_start)),
                 missing: merged.missing,
                 unmeasured_partitions,
             })
@@ -146,7 +147,7 @@ impl Statistics {
     }
 
     /// All topics of a tenant, and the number of their partitions that no broker has measured.
-    fn topics_of(&self, tenant: &Tenant, merged: &Merged) -> (Vec<(String, Amounts, Stored)>, usize) {
+    fn topics_of(&self, tenant: &Tenant, merged: &Merged) -> (Vec<(String, Amounts, Stored)>, u64) {
         let (table, mut topics, mut unmeasured) = (self.metadata.mirror().table(), Vec::new(), 0);
         for topic in table.topics() {
             let name = topic.name.as_str();
@@ -275,6 +276,7 @@ mod tests {
     fn only_the_busiest_rows_are_listed() {
         let all = (0..150).map(|n: u64| (n.to_string(), [0, n, 0, 0, 0, 0, 0, 0], Stored::default()));
         let (rows, omitted) = busiest(all.collect());
-        assert_eq!((rows[0].written.bytes, rows[MAX_ROWS - 1].written.bytes, omitted), (149, 50, 50));
+        let written = |index: usize| rows[index].written.unwrap().bytes;
+        assert_eq!((written(0), written(MAX_ROWS - 1), omitted), (149, 50, 50));
     }
 }

@@ -1,8 +1,6 @@
 //! Lists with figures.
 
-use tidemill_broker_core::api::{
-    GroupStatistics, ListPage, ListQuery, QueueStatistics, TenantReport, TransferCounts, UsageRow,
-};
+use tidemill_broker_core::api::{GroupStatistics, ListPage, ListQuery, QueueStatistics};
 use tidemill_proto::v1;
 
 use super::count;
@@ -10,37 +8,6 @@ use super::count;
 pub(crate) fn query(query: Option<v1::ListQuery>) -> ListQuery {
     let v1::ListQuery { search, sort_by, reverse, offset, limit } = query.unwrap_or_default();
     ListQuery { search, sort_by, reverse, offset: offset as usize, limit: limit as usize }
-}
-
-fn transfer(counts: TransferCounts) -> v1::TransferCounts {
-    let TransferCounts { records, bytes, cross_zone_bytes, unknown_zone_bytes } = counts;
-    v1::TransferCounts { records, bytes, cross_zone_bytes, unknown_zone_bytes }
-}
-
-fn usage_row(row: UsageRow) -> v1::UsageRow {
-    v1::UsageRow {
-        name: row.name,
-        written: Some(transfer(row.written)),
-        read: Some(transfer(row.read)),
-        bookie_bytes: row.bookie_bytes,
-        bucket_bytes: row.bucket_bytes,
-    }
-}
-
-pub(crate) fn tenant(report: TenantReport) -> v1::DescribeTenantResponse {
-    v1::DescribeTenantResponse {
-        status: Some(report.status.into()),
-        total: Some(usage_row(report.total)),
-        topics: report.topics.into_iter().map(usage_row).collect(),
-        users: report.users.into_iter().map(usage_row).collect(),
-        recent_ms: report.recent_ms,
-        written_since_start: Some(transfer(report.written_since_start)),
-        read_since_start: Some(transfer(report.read_since_start)),
-        missing: report.missing,
-        unmeasured_partitions: report.unmeasured_partitions as u64,
-        omitted_topics: report.omitted_topics as u64,
-        omitted_users: report.omitted_users as u64,
-    }
 }
 
 fn split<T>(page: ListPage<T>) -> (Vec<T>, v1::ListSummary) {

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use tidemill_broker_core::{
     Broker, BrokerSlot, RequestError,
-    api::{CredentialAction, PasswordAction, Precondition, RouteSummary, UserChange, UserInfo, UserSpec},
+    api::{CredentialAction, PasswordAction, Precondition, UserChange, UserInfo, UserSpec},
 };
 use tidemill_proto::{
     users,
@@ -17,10 +17,7 @@ use tidemill_types::{
 use tonic::{Request, Response};
 
 use super::dispatch::{Reply, call_admin, call_admin_list};
-use crate::{
-    context,
-    convert::{optional, statistics},
-};
+use crate::{context, convert::optional};
 
 /// The memory that it takes to list one tenant with its quotas and usage.
 const TENANT_BYTES: usize = 2 << 10;
@@ -87,17 +84,7 @@ impl Users for UsersService {
                 }
             };
             let spec = spec(r.user.ok_or_else(|| RequestError::missing("user", "a user"))?)?;
-            let applied = broker.users().apply_user(&ctx, &spec, action, &password, precondition).await?;
-            let (token, sqs_secret_key) =
-                applied.secrets.map(|(token, key)| (token.0, key.0)).unwrap_or_default();
-            let (created, changed) = (applied.created, applied.changed);
-            Ok(v1::ApplyUserResponse {
-                user: Some(user(applied.user)),
-                created,
-                changed,
-                token,
-                sqs_secret_key,
-            })
+            broker.users().apply_user(&ctx, &spec, action, &password, precondition).await
         })
         .await
     }
@@ -112,7 +99,7 @@ impl Users for UsersService {
 
     async fn describe_user(&self, request: Request<v1::DescribeUserRequest>) -> Reply<v1::User> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.users().describe_user(&ctx, &UserName::new(&r.name)?).await.map(user)
+            broker.users().describe_user(&ctx, &UserName::new(&r.name)?).await.map(Into::into)
         })
         .await
     }
@@ -122,7 +109,7 @@ impl Users for UsersService {
         call_admin_list(&self.0, request, bytes, |broker, ctx, r| async move {
             let after = optional(r.after).map(UserName::try_from).transpose()?;
             let (users, more) = broker.users().list_users(&ctx, after).await?;
-            Ok(v1::ListUsersResponse { users: users.into_iter().map(user).collect(), more })
+            Ok(v1::ListUsersResponse { users: users.into_iter().map(Into::into).collect(), more })
         })
         .await
     }
@@ -140,12 +127,7 @@ impl Users for UsersService {
                 }
                 (false, deletes) => deletes.then_some(UserChange::Deletion),
             };
-            let check = broker.exchanges().check_routes(&ctx, &UserName::new(&r.name)?, change).await?;
-            let summary = |RouteSummary { count, examples }| Some(v1::RouteSummary { count, examples });
-            Ok(v1::CheckRoutesResponse {
-                stopped: summary(check.stopped),
-                restarted: summary(check.restarted),
-            })
+            broker.exchanges().check_routes(&ctx, &UserName::new(&r.name)?, change).await
         })
         .await
     }
@@ -184,9 +166,7 @@ impl Users for UsersService {
     ) -> Reply<v1::DescribeTenantResponse> {
         let bytes = |_: &Broker| tidemill_types::tenant::MAX_TENANTS * TENANT_BYTES;
         call_admin_list(&self.0, request, bytes, |broker, ctx, r| async move {
-            Ok(statistics::tenant(
-                broker.statistics().describe_tenant(&ctx, broker.tenants(), &r.name).await?,
-            ))
+            broker.statistics().describe_tenant(&ctx, broker.tenants(), &r.name).await
         })
         .await
     }
@@ -239,23 +219,4 @@ fn info(user: v1::User) -> Result<UserInfo, RequestError> {
         rabbitmq: None,
         spec: spec(user)?,
     })
-}
-
-fn user(
-    UserInfo { spec, credential_id, lacks_sqs_key, previous_credential, password_id, rabbitmq, .. }: UserInfo,
-) -> v1::User {
-    let (previous_credential_id, previous_credential_expires_ms) = previous_credential.unwrap_or_default();
-    v1::User {
-        name: spec.name.to_string(),
-        identities: spec.identities.into_iter().map(Into::into).collect(),
-        grants: spec.grants.iter().map(Grant::to_string).collect(),
-        quotas: Some(spec.quotas.into()),
-        claim: spec.claim.map(|claim| v1::UserClaim { uid: claim.uid, owner: claim.owner }),
-        credential_id: credential_id.unwrap_or_default(),
-        password_id: password_id.unwrap_or_default(),
-        rabbitmq_permissions: rabbitmq.map(|access| access.lines()).unwrap_or_default(),
-        previous_credential_id,
-        previous_credential_expires_ms,
-        lacks_sqs_secret_key: lacks_sqs_key,
-    }
 }

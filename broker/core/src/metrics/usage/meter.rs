@@ -11,10 +11,11 @@ use std::{
 use parking_lot::RwLock;
 use tidemill_ledger::Locality;
 use tidemill_partition_log::StoredBatch;
+use tidemill_proto::v1::TransferCounts;
 
 use crate::{
     access::{Principal, Quota},
-    api::{FetchedPartition, Record, TransferCounts},
+    api::{FetchedPartition, Record},
 };
 
 /// For what was written and then for what was read: the records, and the bytes of each of [`LOCALITIES`].
