@@ -36,7 +36,7 @@ fn check_own(call: &Call<'_>, is_set: bool, code: u16, setting: &str) -> Result<
 }
 
 pub(crate) async fn config(call: &Call<'_>) -> Result<Reply> {
-    let settings = call.schemas.subject(call.ctx, call.optional_subject()).await?.settings;
+    let (_, settings) = call.schemas.subject(call.ctx, call.optional_subject()).await?;
     check_own(call, settings.own.compatibility.is_some(), NO_COMPATIBILITY, "compatibility level")?;
     Ok(json!({ "compatibilityLevel": settings.compatibility.api_name() }).into())
 }
@@ -74,7 +74,7 @@ pub(crate) async fn delete_config(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(crate) async fn mode(call: &Call<'_>) -> Result<Reply> {
-    let settings = call.schemas.subject(call.ctx, call.optional_subject()).await?.settings;
+    let (_, settings) = call.schemas.subject(call.ctx, call.optional_subject()).await?;
     check_own(call, settings.own.mode.is_some(), NO_MODE, "mode")?;
     Ok(json!({ "mode": mode_name(settings.mode) }).into())
 }

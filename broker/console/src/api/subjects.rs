@@ -4,14 +4,13 @@ use serde_json::{Value, json};
 use tidemill_broker_core::{
     api::{
         TopicInfo,
-        schemas::{Refusal, SchemaReference, SchemaType, SubjectVersion, VersionState, WhichSchema},
-        subjects::SubjectInfo,
+        schemas::{Refusal, Registered, SchemaType, SubjectVersion, VersionState, WhichSchema},
     },
     quoted,
 };
 use tidemill_types::topic_schema::{Part, TopicSchema};
 
-use super::{Call, PAGE, Reply};
+use super::{Call, PAGE, Reply, render};
 
 pub(super) fn type_name(schema_type: SchemaType) -> &'static str {
     match schema_type {
@@ -19,20 +18,6 @@ pub(super) fn type_name(schema_type: SchemaType) -> &'static str {
         SchemaType::Protobuf => "Protobuf",
         SchemaType::Json => "JSON Schema",
     }
-}
-
-fn summary(subject: &SubjectInfo) -> Value {
-    let current = subject.current.as_ref();
-    json!({
-        "name": subject.name,
-        "deleted": subject.versions == 0,
-        "type": current.map(|c| type_name(c.record.content.schema_type)),
-        "version": current.map(|c| c.version.key.number),
-        "id": current.map(|c| c.version.id.0),
-        "compatibility": format!("{:?}", subject.settings.compatibility),
-        "mode": format!("{:?}", subject.settings.mode),
-        "owner": subject.claim.as_ref().map(|claim| &claim.owner),
-    })
 }
 
 fn version_row(version: &SubjectVersion) -> Value {
@@ -44,37 +29,29 @@ fn version_row(version: &SubjectVersion) -> Value {
     json!({ "version": version.key.number, "id": version.id.0, "state": state })
 }
 
-fn reference(reference: &SchemaReference) -> Value {
-    json!({ "name": reference.name, "subject": *reference.version.subject, "version": reference.version.number })
-}
-
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let schemas = call.broker.schemas();
     let names = schemas.subjects(&call.ctx, "").await?.into_iter().map(|(name, _)| name).collect();
     let (names, total) = call.page(names, String::as_str)?;
-    let rows: Value = schemas.describe_subjects(&call.ctx, &names).await?.iter().map(summary).collect();
+    let rows = render::rows(&schemas.describe_subjects(&call.ctx, &names).await?)?;
     Ok(json!({ "rows": rows, "total": total }))
 }
 
 /// A page of the subject's versions, newest first, and the definition of `version` or else of the current one.
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (schemas, name) = (call.broker.schemas(), call.text("name"));
-    let subject = schemas.subject(&call.ctx, Some(name)).await?;
+    let (subject, _) = schemas.subject(&call.ctx, Some(name)).await?;
     let versions = schemas.history(&call.ctx, name).await?;
-    let wanted = call.number("version")?.or(subject.current.as_ref().map(|c| c.version.key.number));
+    let wanted = call.number("version")?.or(Some(subject.current_version).filter(|number| *number > 0));
     let Some(version) = versions.iter().rfind(|v| wanted.is_none_or(|number| v.key.number == number)) else {
         let problem = wanted.map_or("does not exist".to_owned(), |number| format!("has no version {number}"));
         return Err(Refusal::UnknownVersion.because(format!("subject {} {problem}", quoted(name))).into());
     };
     let record = schemas.schema(&call.ctx, WhichSchema::Id(version.id)).await?.record;
 
-    let mut shown = version_row(version);
-    shown["type"] = json!(type_name(record.content.schema_type));
-    shown["definition"] = json!(record.content.text);
-    shown["metadata"] = json!(record.content.metadata);
-    shown["references"] = record.content.references.iter().map(reference).collect();
-    let mut reply = summary(&subject);
-    reply["shown"] = shown;
+    let mut reply = render::message(&subject)?;
+    reply["shown"] = render::message(&Registered { version: version.clone(), record }.message(true))?;
+    reply["shown"]["state"] = version_row(version)["state"].take();
     reply["total"] = json!(versions.len());
     reply["rows"] = versions.iter().rev().skip(call.first_row()?).take(PAGE).map(version_row).collect();
     Ok(reply)

@@ -2,16 +2,45 @@
 
 use std::sync::Arc;
 
+use tidemill_proto::v1;
 use tidemill_types::{Claim, ErrorCode, Subcode, meta::Adoption};
+use uuid::Uuid;
 
 use super::schemas::{
-    Compatibility, EffectiveSettings, Finding, Refusal, Registered, RegistryError, SchemaContent,
-    SchemaRecord, VersionKey, VersionState,
+    Compatibility, Finding, Incompatibility, Refusal, Registered, RegistryError, SchemaContent, SchemaRecord,
+    SchemaReference, SchemaType, SubjectMode, VersionKey, VersionState,
 };
 use crate::error::RequestError;
 
 /// The most items of a page.
 pub const MAX_PAGE_ITEMS: usize = 1_000;
+
+/// Each type with its number in a message.
+pub const TYPES: &[(SchemaType, i32)] = &[
+    (SchemaType::Avro, v1::SchemaType::Avro as i32),
+    (SchemaType::Protobuf, v1::SchemaType::Protobuf as i32),
+    (SchemaType::Json, v1::SchemaType::Json as i32),
+];
+/// Each compatibility level with its number in a message.
+pub const LEVELS: &[(Compatibility, i32)] = &[
+    (Compatibility::None, v1::SchemaCompatibility::None as i32),
+    (Compatibility::Backward, v1::SchemaCompatibility::Backward as i32),
+    (Compatibility::BackwardTransitive, v1::SchemaCompatibility::BackwardTransitive as i32),
+    (Compatibility::Forward, v1::SchemaCompatibility::Forward as i32),
+    (Compatibility::ForwardTransitive, v1::SchemaCompatibility::ForwardTransitive as i32),
+    (Compatibility::Full, v1::SchemaCompatibility::Full as i32),
+    (Compatibility::FullTransitive, v1::SchemaCompatibility::FullTransitive as i32),
+];
+/// Each mode with its number in a message.
+pub const MODES: &[(SubjectMode, i32)] = &[
+    (SubjectMode::ReadWrite, v1::SubjectMode::ReadWrite as i32),
+    (SubjectMode::ReadOnly, v1::SubjectMode::ReadOnly as i32),
+    (SubjectMode::Import, v1::SubjectMode::Import as i32),
+];
+
+pub(crate) fn encode<T: Copy + PartialEq>(values: &[(T, i32)], value: T) -> i32 {
+    values.iter().find(|(known, _)| *known == value).map_or(0, |(_, number)| *number)
+}
 
 /// The desired state of a subject.
 #[derive(Debug)]
@@ -32,38 +61,39 @@ pub struct SubjectSpec {
     pub pending: Vec<(VersionKey, SchemaContent)>,
 }
 
-/// A subject, or the global settings.
-#[derive(Clone, Debug)]
-pub struct SubjectInfo {
-    /// Its name; empty for the global settings.
-    pub name: String,
-    /// Its settings.
-    pub settings: EffectiveSettings,
-    /// The resource that manages it.
-    pub claim: Option<Claim>,
-    /// The number of its live versions.
-    pub versions: usize,
-    /// The number of its soft-deleted versions.
-    pub deleted_versions: usize,
-    /// Its highest live version.
-    pub latest: Option<u32>,
-    /// The version for records without framing. The caller may lack the grant to read its definition.
-    pub current: Option<Registered>,
+impl Registered {
+    /// The version as clients see it. Without `with_text`, its definition and its metadata are empty.
+    #[must_use]
+    pub fn message(&self, with_text: bool) -> v1::SchemaVersion {
+        let (version, content) = (&self.version, &self.record.content);
+        let [text, metadata] = [&content.text, &content.metadata]
+            .map(|text| if with_text { text.clone() } else { String::new() });
+        let reference = |r: &SchemaReference| v1::SchemaReference {
+            name: r.name.clone(),
+            subject: r.version.subject.to_string(),
+            version: r.version.number,
+        };
+        let references = content.references.iter().map(reference).collect();
+        v1::SchemaVersion {
+            subject: version.key.subject.to_string(),
+            version: version.key.number,
+            id: version.id.0,
+            guid: Uuid::from_bytes(self.record.guid).to_string(),
+            definition: Some(v1::SchemaDefinition {
+                r#type: encode(TYPES, content.schema_type),
+                text,
+                references,
+            }),
+            deleted: version.state != VersionState::Live,
+            metadata,
+        }
+    }
 }
 
-/// What applying a [`SubjectSpec`] did.
-#[derive(Debug)]
-pub struct SubjectApplied {
-    /// The subject as it was.
-    pub before: SubjectInfo,
-    /// The version that has the schema, or why the schema is incompatible. A new version of a dry run has the id 0.
-    pub outcome: Result<Registered, Vec<Finding>>,
-    /// Whether the version is new.
-    pub registered: bool,
-    /// Whether anything was changed.
-    pub changed: bool,
-    /// Whether no later version exists.
-    pub is_latest: bool,
+impl From<Finding> for v1::SchemaFinding {
+    fn from(Finding { version, change: Incompatibility { path, message, fix } }: Finding) -> Self {
+        Self { version, path, message, fix }
+    }
 }
 
 /// The direct and indirect references of a schema by name, each after those that it uses.

@@ -1,6 +1,7 @@
 //! Settings and deletions. The subject `None` stands for the global settings.
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 use tidemill_types::{
     TopicName,
     schema::{GLOBAL, SchemaAction},
@@ -10,11 +11,10 @@ use super::{Result, Schemas, claims, listing, rules};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::schemas::{EffectiveSettings, Refusal, SchemaId, SettingChange, SubjectMode, WhichVersion},
-    api::subjects::SubjectInfo,
 };
 
 impl Schemas {
-    /// The settings, claim and current version of a subject, which need not exist.
+    /// Describes a subject, which need not exist. Its settings are also returned with their types, for the registry's API.
     ///
     /// # Errors
     /// `InvalidSubject`.
@@ -22,7 +22,7 @@ impl Schemas {
         &'a self,
         ctx: &'a RequestContext,
         subject: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<SubjectInfo>> {
+    ) -> BoxFuture<'a, Result<(v1::Subject, EffectiveSettings)>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             if let Some(subject) = subject {
@@ -33,11 +33,13 @@ impl Schemas {
                     authorize(ctx, Permission::Inspect, Resource::Subject(subject))?;
                 }
             }
-            let mut info = listing::describe(&table, subject.unwrap_or(GLOBAL))?;
+            let name = subject.unwrap_or(GLOBAL);
+            let (mut info, mut settings) = (listing::describe(&table, name)?, rules::settings(&table, name));
             if self.replica.upstream.follower(ctx).await?.is_some() {
-                info.settings.mode = SubjectMode::ReadOnly;
+                info.set_mode(v1::SubjectMode::ReadOnly);
+                settings.mode = SubjectMode::ReadOnly;
             }
-            Ok(info)
+            Ok((info, settings))
         })
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
+use tidemill_proto::v1::ApplySchemaResponse;
 use tidemill_types::schema::{
     MAX_REFERENCES, SchemaAction, SchemaPage, SchemaRow, SubjectControl, SubjectUpdate,
 };
@@ -18,7 +19,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{
         schemas::{SchemaContent, SchemaId, SchemaRecord, SubjectVersion, VersionKey, VersionState},
-        subjects::{SubjectApplied, SubjectSpec},
+        subjects::SubjectSpec,
     },
     error::RequestError,
 };
@@ -59,12 +60,12 @@ impl Schemas {
     /// Registers a schema, and sets the subject's level and claim, all or nothing.
     ///
     /// # Errors
-    /// `InvalidSchema`, `NotPermitted` or `SUBJECT_CLAIMED`. An incompatible schema is an outcome.
+    /// `InvalidSchema`, `NotPermitted` or `SUBJECT_CLAIMED`. An incompatible schema gives findings instead.
     pub fn apply<'a>(
         &'a self,
         ctx: &'a RequestContext,
         spec: &'a SubjectSpec,
-    ) -> BoxFuture<'a, Result<SubjectApplied>> {
+    ) -> BoxFuture<'a, Result<ApplySchemaResponse>> {
         Box::pin(async move {
             if spec.claim.is_some() || spec.compatibility.is_some() {
                 authorize(ctx, Permission::Configure, Resource::Subject(&spec.subject))?;
@@ -79,7 +80,11 @@ impl Schemas {
         })
     }
 
-    async fn try_apply(&self, ctx: &RequestContext, spec: &SubjectSpec) -> Result<Option<SubjectApplied>> {
+    async fn try_apply(
+        &self,
+        ctx: &RequestContext,
+        spec: &SubjectSpec,
+    ) -> Result<Option<ApplySchemaResponse>> {
         let subject = spec.subject.as_str();
         let submission = Submission {
             pending: &spec.pending,
@@ -88,12 +93,13 @@ impl Schemas {
         let new = self.candidate(ctx, submission).await?;
         let table = &*new.table;
         let plan = Plan::new(spec, &new)?;
-        let mut applied = SubjectApplied {
-            before: listing::describe(table, subject)?,
-            outcome: Ok(plan.target.clone()),
+        let mut applied = ApplySchemaResponse {
+            before: Some(listing::describe(table, subject)?),
+            schema: Some(plan.target.message(true)),
+            findings: Vec::new(),
             registered: plan.update.record.is_some(),
             changed: plan.changed,
-            is_latest: plan.is_latest,
+            latest: plan.is_latest,
         };
         if !plan.changed {
             return Ok(Some(applied));
@@ -107,14 +113,8 @@ impl Schemas {
             self.metadata.check_memory_for("schemas")?;
             let findings = self.compare(ctx, &new, subject, None, plan.level, plan.update.undelete).await?;
             if !findings.is_empty() {
-                let outcome = Err(findings);
-                return Ok(Some(SubjectApplied {
-                    outcome,
-                    registered: false,
-                    changed: false,
-                    is_latest: false,
-                    ..applied
-                }));
+                let (findings, before) = (findings.into_iter().map(Into::into).collect(), applied.before);
+                return Ok(Some(ApplySchemaResponse { findings, before, ..Default::default() }));
             }
         }
         let action = SchemaAction::Apply(plan.update);
@@ -129,7 +129,7 @@ impl Schemas {
         }
         let table = self.replica.current(ctx).await?;
         let Some(version) = table.version(&plan.target.version.key) else { return Ok(None) };
-        applied.outcome = Ok(rules::registered(&table, version)?);
+        applied.schema = Some(rules::registered(&table, version)?.message(true));
         Ok(Some(applied))
     }
 

@@ -2,13 +2,14 @@
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
+use tidemill_proto::v1;
 
 use super::{Result, Schemas, read::uses, rules};
 use crate::{
     access::{RequestContext, Work},
     api::{
         schemas::{Refusal, Registered, SubjectVersion, VersionKey, VersionState, WhichSchema},
-        subjects::{Page, PageQuery, SubjectInfo},
+        subjects::{LEVELS, MODES, Page, PageQuery, TYPES, encode},
     },
     memory::Charge,
 };
@@ -24,16 +25,24 @@ fn list_bytes<'a>(versions: impl Iterator<Item = &'a SubjectVersion>) -> usize {
     versions.map(|version| LISTED_VERSION_BYTES + NAME_COPIES * version.key.subject.len()).sum()
 }
 
-pub(super) fn describe(table: &SchemaTable, subject: &str) -> Result<SubjectInfo> {
+pub(super) fn describe(table: &SchemaTable, subject: &str) -> Result<v1::Subject> {
     let in_state = |state| table.versions(subject).filter(move |version| version.state == state);
-    Ok(SubjectInfo {
+    let count = |state| u32::try_from(in_state(state).count()).unwrap_or(u32::MAX);
+    let (settings, claim) = (rules::settings(table, subject), table.control(subject).claim.clone());
+    let current = table.current(subject).map(|version| rules::registered(table, version)).transpose()?;
+    Ok(v1::Subject {
         name: subject.to_owned(),
-        settings: rules::settings(table, subject),
-        claim: table.control(subject).claim.clone(),
-        versions: in_state(VersionState::Live).count(),
-        deleted_versions: in_state(VersionState::SoftDeleted).count(),
-        latest: in_state(VersionState::Live).last().map(|version| version.key.number),
-        current: table.current(subject).map(|version| rules::registered(table, version)).transpose()?,
+        compatibility: encode(LEVELS, settings.compatibility),
+        mode: encode(MODES, settings.mode),
+        own_compatibility: settings.own.compatibility.is_some(),
+        own_mode: settings.own.mode.is_some(),
+        claim: claim.map(|claim| v1::SubjectClaim { uid: claim.uid, owner: claim.owner }),
+        versions: count(VersionState::Live),
+        deleted_versions: count(VersionState::SoftDeleted),
+        latest_version: in_state(VersionState::Live).last().map_or(0, |version| version.key.number),
+        current_version: current.as_ref().map_or(0, |current| current.version.key.number),
+        id: current.as_ref().map_or(0, |current| current.version.id.0),
+        r#type: current.map_or(0, |current| encode(TYPES, current.record.content.schema_type)),
     })
 }
 
@@ -101,11 +110,11 @@ impl Schemas {
         &'a self,
         ctx: &'a RequestContext,
         query: &'a PageQuery,
-    ) -> BoxFuture<'a, Result<Page<SubjectInfo>>> {
+    ) -> BoxFuture<'a, Result<Page<v1::Subject>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             let grants = self.grants(ctx, &table);
-            let mut page = Page::<SubjectInfo> { items: Vec::new(), next: None };
+            let mut page = Page::<v1::Subject> { items: Vec::new(), next: None };
             scan(ctx, &table, query, &|subject| grants.sees(subject), &mut |version| {
                 match page.items.last() {
                     Some(last) if last.name == *version.key.subject => {}

@@ -1,11 +1,12 @@
 //! What the console shows of subjects. Each function reads the quorum once.
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 
 use super::{Result, Schemas, listing};
 use crate::{
     access::{RequestContext, Work},
-    api::{schemas::SubjectVersion, subjects::SubjectInfo},
+    api::schemas::SubjectVersion,
 };
 
 impl Schemas {
@@ -17,7 +18,7 @@ impl Schemas {
         &'a self,
         ctx: &'a RequestContext,
         names: &'a [String],
-    ) -> BoxFuture<'a, Result<Vec<SubjectInfo>>> {
+    ) -> BoxFuture<'a, Result<Vec<v1::Subject>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             let grants = self.grants(ctx, &table);

@@ -1,13 +1,13 @@
-//! The messages of the schema registry.
+//! The requests to the schema registry.
 
 use tidemill_broker_core::{
     RequestError,
     api::{
         schemas::{
-            Compatibility, Finding, Incompatibility, Registered, SchemaContent, SchemaId, SchemaReference,
-            SchemaType, SettingChange, SubjectMode, VersionKey, VersionState, WhichSchema,
+            Compatibility, SchemaContent, SchemaId, SchemaReference, SettingChange, VersionKey, VersionState,
+            WhichSchema,
         },
-        subjects::{MAX_PAGE_ITEMS, PageQuery, SubjectApplied, SubjectInfo, SubjectSpec},
+        subjects::{LEVELS, MAX_PAGE_ITEMS, MODES, PageQuery, SubjectSpec, TYPES},
     },
     quoted,
 };
@@ -15,29 +15,9 @@ use tidemill_proto::v1;
 use tidemill_types::Claim;
 use uuid::Uuid;
 
-use super::{control, count, optional};
+use super::{control, optional};
 
 type Result<T> = std::result::Result<T, RequestError>;
-
-const TYPES: &[(SchemaType, i32)] = &[
-    (SchemaType::Avro, v1::SchemaType::Avro as i32),
-    (SchemaType::Protobuf, v1::SchemaType::Protobuf as i32),
-    (SchemaType::Json, v1::SchemaType::Json as i32),
-];
-const LEVELS: &[(Compatibility, i32)] = &[
-    (Compatibility::None, v1::SchemaCompatibility::None as i32),
-    (Compatibility::Backward, v1::SchemaCompatibility::Backward as i32),
-    (Compatibility::BackwardTransitive, v1::SchemaCompatibility::BackwardTransitive as i32),
-    (Compatibility::Forward, v1::SchemaCompatibility::Forward as i32),
-    (Compatibility::ForwardTransitive, v1::SchemaCompatibility::ForwardTransitive as i32),
-    (Compatibility::Full, v1::SchemaCompatibility::Full as i32),
-    (Compatibility::FullTransitive, v1::SchemaCompatibility::FullTransitive as i32),
-];
-const MODES: &[(SubjectMode, i32)] = &[
-    (SubjectMode::ReadWrite, v1::SubjectMode::ReadWrite as i32),
-    (SubjectMode::ReadOnly, v1::SubjectMode::ReadOnly as i32),
-    (SubjectMode::Import, v1::SubjectMode::Import as i32),
-];
 
 /// The unspecified value gives `None`.
 fn decode<T: Copy>(values: &[(T, i32)], field: &str, wire: i32) -> Result<Option<T>> {
@@ -45,10 +25,6 @@ fn decode<T: Copy>(values: &[(T, i32)], field: &str, wire: i32) -> Result<Option
         None if wire != 0 => Err(RequestError::invalid(field, wire, &format!("1 to {}", values.len()))),
         found => Ok(found.map(|(value, _)| *value)),
     }
-}
-
-fn encode<T: Copy + PartialEq>(values: &[(T, i32)], value: T) -> i32 {
-    values.iter().find(|(known, _)| *known == value).map_or(0, |(_, number)| *number)
 }
 
 pub(crate) fn level(wire: i32) -> Result<Option<Compatibility>> {
@@ -138,63 +114,4 @@ pub(crate) fn version_query(r: v1::ListSchemasRequest) -> Result<PageQuery> {
 
 pub(crate) fn page_token(next: Option<VersionKey>) -> String {
     next.map(|key| format!("{}:{}", key.number, key.subject)).unwrap_or_default()
-}
-
-pub(crate) fn version(Registered { version, record }: &Registered, with_text: bool) -> v1::SchemaVersion {
-    let content = &record.content;
-    let [text, metadata] =
-        [&content.text, &content.metadata].map(|text| if with_text { text.clone() } else { String::new() });
-    let reference = |r: &SchemaReference| v1::SchemaReference {
-        name: r.name.clone(),
-        subject: r.version.subject.to_string(),
-        version: r.version.number,
-    };
-    let references = content.references.iter().map(reference).collect();
-    v1::SchemaVersion {
-        subject: version.key.subject.to_string(),
-        version: version.key.number,
-        id: version.id.0,
-        guid: Uuid::from_bytes(record.guid).to_string(),
-        definition: Some(v1::SchemaDefinition {
-            r#type: encode(TYPES, content.schema_type),
-            text,
-            references,
-        }),
-        deleted: version.state != VersionState::Live,
-        metadata,
-    }
-}
-
-pub(crate) fn subject(info: SubjectInfo) -> v1::Subject {
-    let current = info.current.as_ref();
-    v1::Subject {
-        name: info.name,
-        compatibility: encode(LEVELS, info.settings.compatibility),
-        mode: encode(MODES, info.settings.mode),
-        own_compatibility: info.settings.own.compatibility.is_some(),
-        own_mode: info.settings.own.mode.is_some(),
-        claim: info.claim.map(|claim| v1::SubjectClaim { uid: claim.uid, owner: claim.owner }),
-        versions: count(info.versions),
-        deleted_versions: count(info.deleted_versions),
-        latest_version: info.latest.unwrap_or_default(),
-        current_version: current.map_or(0, |current| current.version.key.number),
-        id: current.map_or(0, |current| current.version.id.0),
-        r#type: current.map_or(0, |current| encode(TYPES, current.record.content.schema_type)),
-    }
-}
-
-pub(crate) fn finding(Finding { version, change }: Finding) -> v1::SchemaFinding {
-    let Incompatibility { path, message, fix } = change;
-    v1::SchemaFinding { version, path, message, fix }
-}
-
-pub(crate) fn applied(applied: SubjectApplied) -> v1::ApplySchemaResponse {
-    v1::ApplySchemaResponse {
-        schema: applied.outcome.as_ref().ok().map(|registered| version(registered, true)),
-        findings: applied.outcome.err().unwrap_or_default().into_iter().map(finding).collect(),
-        registered: applied.registered,
-        changed: applied.changed,
-        latest: applied.is_latest,
-        before: Some(subject(applied.before)),
-    }
 }

@@ -45,7 +45,7 @@ fn charged<T>(response: Response<(T, ResponseCharge)>) -> Response<T> {
 impl Schemas for SchemasService {
     async fn apply_schema(&self, request: Request<v1::ApplySchemaRequest>) -> Reply<v1::ApplySchemaResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let response = schemas::applied(broker.schemas().apply(&ctx, &schemas::spec(r)?).await?);
+            let response = broker.schemas().apply(&ctx, &schemas::spec(r)?).await?;
             // The change is made, so the response cannot be refused.
             let mut charge = reserve(broker, &ctx, 0).await?;
             charge.set(response.encoded_len());
@@ -60,7 +60,7 @@ impl Schemas for SchemasService {
             let content = schemas::content(r.definition)?;
             let found = broker.schemas().look_up(&ctx, &r.subject, &content, r.include_deleted).await?;
             let charge = reserve(broker, &ctx, bytes(&found)).await?;
-            Ok((schemas::version(&found, true), charge))
+            Ok((found.message(true), charge))
         })
         .await
         .map(charged)
@@ -73,7 +73,7 @@ impl Schemas for SchemasService {
             let against = optional(r.version).map(WhichVersion::Number);
             let findings =
                 broker.schemas().check(&ctx, &r.subject, &content, &pending, against, level).await?;
-            Ok(v1::CheckSchemaResponse { findings: findings.into_iter().map(schemas::finding).collect() })
+            Ok(v1::CheckSchemaResponse { findings: findings.into_iter().map(Into::into).collect() })
         })
         .await
     }
@@ -93,7 +93,7 @@ impl Schemas for SchemasService {
                 .into_iter()
                 .map(|(name, record)| v1::SchemaDependency { name, text: record.content.text.clone() })
                 .collect();
-            Ok((v1::GetSchemaResponse { schema: Some(schemas::version(&found, true)), dependencies }, charge))
+            Ok((v1::GetSchemaResponse { schema: Some(found.message(true)), dependencies }, charge))
         })
         .await
         .map(charged)
@@ -104,7 +104,7 @@ impl Schemas for SchemasService {
             let with_text = r.include_text;
             let page = broker.schemas().version_page(&ctx, &schemas::version_query(r)?).await?;
             let charge = reserve(broker, &ctx, page.items.iter().map(bytes).sum()).await?;
-            let schemas = page.items.iter().map(|one| schemas::version(one, with_text)).collect();
+            let schemas = page.items.iter().map(|one| one.message(with_text)).collect();
             Ok((v1::ListSchemasResponse { schemas, next_page_token: schemas::page_token(page.next) }, charge))
         })
         .await
@@ -118,9 +118,10 @@ impl Schemas for SchemasService {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let query = schemas::page_query(r.prefix, r.include_deleted, r.page_size, &r.page_token)?;
             let page = broker.schemas().subject_page(&ctx, &query).await?;
-            let subjects = page.items.into_iter().map(schemas::subject).collect();
-            let response =
-                v1::ListSubjectsResponse { subjects, next_page_token: schemas::page_token(page.next) };
+            let response = v1::ListSubjectsResponse {
+                subjects: page.items,
+                next_page_token: schemas::page_token(page.next),
+            };
             let charge = reserve(broker, &ctx, response.encoded_len()).await?;
             Ok((response, charge))
         })
@@ -130,7 +131,7 @@ impl Schemas for SchemasService {
 
     async fn describe_subject(&self, request: Request<v1::DescribeSubjectRequest>) -> Reply<v1::Subject> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            Ok(schemas::subject(broker.schemas().subject(&ctx, optional(r.subject.as_str())).await?))
+            Ok(broker.schemas().subject(&ctx, optional(r.subject.as_str())).await?.0)
         })
         .await
     }
