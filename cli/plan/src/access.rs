@@ -28,7 +28,7 @@ pub(super) fn of_cluster(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mu
     let mut lost = closed_ports(before, after);
     lost.extend(lost_logins(&new.origin.id, before.security_or_default(), after.security_or_default()));
     if !lost.is_empty() {
-        findings.add(&new.origin, Effect::AccessLost, "these clients lose access".to_owned()).detail(lost);
+        findings.add(&new.origin, Effect::AccessLost, "these clients lose access").detail(lost);
     }
     for namespace in before.access.iter().flat_map(|access| &access.topic_namespaces) {
         if !tidemill_crd::plan::allows_namespace(&new.object, namespace) {
@@ -50,13 +50,13 @@ fn lost_logins(id: &ObjectId, before: &Security, after: &Security) -> Vec<String
         let kept = audiences(after, issuer, &next_audience);
         let dropped = audiences(before, issuer, &audience).into_iter().filter(|old| !kept.contains(old));
         lost.extend(dropped.map(|old| format!("clients with tokens of {issuer} for the audience {old}")));
-        let claim = group_claim(before, issuer);
-        if after.oidc.is_some() && claim != group_claim(after, issuer) {
-            lost.push(format!("members of groups of {issuer}, as far as they rely on the claim {claim}"));
+        let ([groups, subject], [next_groups, next_subject]) =
+            (claims(before, issuer), claims(after, issuer));
+        if after.oidc.is_some() && groups != next_groups {
+            lost.push(format!("members of groups of {issuer}, as far as they rely on the claim {groups}"));
         }
-        let claim = subject_claim(before, issuer);
-        if after.oidc.is_some() && claim != subject_claim(after, issuer) {
-            lost.push(format!("clients of {issuer} whose Users name a subject from the claim {claim}"));
+        if after.oidc.is_some() && subject != next_subject {
+            lost.push(format!("clients of {issuer} whose Users name a subject from the claim {subject}"));
         }
     }
     lost.extend(closed_logins(before, after));
@@ -71,16 +71,12 @@ fn audiences<'a>(security: &'a Security, issuer: &str, default: &'a str) -> Vec<
     if own.is_empty() { vec![default] } else { own }
 }
 
-/// The claim that lists the groups in the tokens of an issuer.
-fn group_claim<'a>(security: &'a Security, issuer: &str) -> &'a str {
-    let mut all = security.oidc.iter().flat_map(|oidc| &oidc.group_claims);
-    all.find(|own| own.issuer == issuer).map_or("/groups", |own| own.claim.as_str())
-}
-
-/// The claim that names the subject in the tokens of an issuer.
-fn subject_claim<'a>(security: &'a Security, issuer: &str) -> &'a str {
-    let mut all = security.oidc.iter().flat_map(|oidc| &oidc.subject_claims);
-    all.find(|own| own.issuer == issuer).map_or("/sub", |own| own.claim.as_str())
+/// The claims that list the groups and name the subject in the tokens of an issuer.
+fn claims<'a>(security: &'a Security, issuer: &str) -> [&'a str; 2] {
+    let oidc = || security.oidc.iter();
+    let groups = oidc().flat_map(|oidc| &oidc.group_claims).find(|own| own.issuer == issuer);
+    let subject = oidc().flat_map(|oidc| &oidc.subject_claims).find(|own| own.issuer == issuer);
+    [groups.map_or("/groups", |own| own.claim.as_str()), subject.map_or("/sub", |own| own.claim.as_str())]
 }
 
 fn closed_ports(before: &ClusterSpec, after: &ClusterSpec) -> Vec<String> {

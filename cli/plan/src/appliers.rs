@@ -36,7 +36,7 @@ pub(super) enum Tool {
 #[derive(Clone, Copy)]
 pub(super) struct Applier<'a> {
     pub(super) tool: Tool,
-    value: &'a Value,
+    pub(super) document: &'a Document,
 }
 
 /// A place from which an applier reads.
@@ -45,7 +45,7 @@ pub(super) struct Source<'a> {
     pub(super) path: Option<&'a str>,
     /// Whether it may have Tidemill objects if it is not found. A published chart is taken to have none.
     pub(super) may_hold_objects: bool,
-    pub(super) tool: Tool,
+    pub(super) applier: Applier<'a>,
     /// Its entry in an Application.
     pub(super) entry: &'a Value,
 }
@@ -80,15 +80,15 @@ impl<'a> Applier<'a> {
             "Application" | "ApplicationSet" => Tool::Argo,
             _ => return None,
         };
-        Some(Self { tool, value: &document.value })
+        Some(Self { tool, document })
     }
 
     pub(super) fn spec(self) -> &'a Value {
-        &self.value["spec"]
+        &self.document.value["spec"]
     }
 
     fn is_set(self) -> bool {
-        self.value["kind"] == "ApplicationSet"
+        self.document.value["kind"] == "ApplicationSet"
     }
 
     /// The reference to the repository of a Flux object.
@@ -108,7 +108,7 @@ impl<'a> Applier<'a> {
         let source = |path, may_hold_objects: bool, entry| Source {
             path,
             may_hold_objects: may_hold_objects || has_inline_objects,
-            tool: self.tool,
+            applier: self,
             entry,
         };
         let none: &'a Value = &Value::Null;
@@ -145,7 +145,9 @@ impl<'a> Applier<'a> {
         if self.tool != Tool::Helm {
             return None;
         }
-        self.spec()["targetNamespace"].as_str().or_else(|| self.value["metadata"]["namespace"].as_str())
+        self.spec()["targetNamespace"]
+            .as_str()
+            .or_else(|| self.document.value["metadata"]["namespace"].as_str())
     }
 
     /// Whether it applies a new revision without being asked.
@@ -177,7 +179,7 @@ impl<'a> Applier<'a> {
             Tool::Argo if self.is_set() => spec["syncPolicy"]["preserveResourcesOnDeletion"] != true,
             Tool::Argo => {
                 let mut finalizers =
-                    items(&self.value["metadata"]["finalizers"]).iter().filter_map(Value::as_str);
+                    items(&self.document.value["metadata"]["finalizers"]).iter().filter_map(Value::as_str);
                 finalizers.any(|name| name.starts_with("resources-finalizer.argocd.argoproj.io"))
             }
         }
@@ -200,7 +202,7 @@ impl Source<'_> {
     pub(super) fn selects(&self, file: &File, folder: &Path) -> bool {
         let path = file.path.strip_prefix(folder).unwrap_or(&file.path).to_string_lossy();
         let is_yaml = path.ends_with(".yaml") || path.ends_with(".yml");
-        if self.tool != Tool::Argo {
+        if self.applier.tool != Tool::Argo {
             return is_yaml;
         }
         let directory = &self.entry["directory"];

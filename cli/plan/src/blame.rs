@@ -67,7 +67,7 @@ fn source_of_mistake(
     });
     match best {
         Some((path, _)) => Some(place(after, path)),
-        None => after.job.inputs.mentions(&wrong).then(|| after.at.clone()),
+        None => after.job.inputs.any_text(|text| text.contains(&wrong)).then(|| after.at.clone()),
     }
 }
 

@@ -20,7 +20,7 @@ use super::{
     exclusions::Exclusions,
     finding::{MAX_CHARS, ObjectId, shorten},
     releases::Package,
-    tree::{Document, Tree},
+    tree::{Document, Tree, mentions_our_api},
 };
 
 /// Characters of a cause, which leaves room for the rest of its finding.
@@ -149,7 +149,7 @@ impl Attempts {
             let was_rejected =
                 before.is_some_and(|before| matches!(before.result, Err(Failure::Rejected(_))));
             // New objects are in no output yet. Their text can only turn exit code 1 into 2.
-            let has_objects = base.has_objects(target) || attempt.job.inputs.mention_our_api();
+            let has_objects = base.has_objects(target) || attempt.job.inputs.any_text(mentions_our_api);
             if has_objects && !was_rejected && !attempt.is_excluded {
                 let mut message = match target {
                     Target::Source(id, _) => format!("the manifests of {id} do not build: {why}"),

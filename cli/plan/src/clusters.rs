@@ -2,7 +2,7 @@
 
 use tidemill_crd::{
     Cluster,
-    cluster::WhenDeleted,
+    cluster::{TopicDefaults, WhenDeleted},
     names::ANNOTATION_ROTATE_CA,
     plan::{ClusterGate, Declares, Need, allows_namespace},
 };
@@ -22,7 +22,7 @@ pub(super) struct Clusters(pub(super) Change<Cluster>);
 
 fn id_of(object: &impl Declares) -> ObjectId {
     let (namespace, name) = object.cluster_key();
-    ObjectId { kind: "Cluster".to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+    ObjectId::new("Cluster", namespace, name)
 }
 
 impl Clusters {
@@ -34,6 +34,11 @@ impl Clusters {
     /// The Cluster of an object in the new manifests.
     pub(super) fn after(&self, object: &impl Declares) -> Option<&Cluster> {
         self.0.new.get(&id_of(object)).map(|item| &item.object)
+    }
+
+    /// The `topicDefaults` of an object's Cluster in the base.
+    pub(super) fn old_defaults(&self, object: &impl Declares) -> Option<&TopicDefaults> {
+        self.before(object)?.spec.topic_defaults.as_ref()
     }
 
     /// Whether the Cluster of an object is the same on both sides, or on neither.
@@ -87,7 +92,7 @@ pub(super) fn plan(Clusters(change): &Clusters, network: &Network, findings: &mu
     for (id, new) in &change.new {
         let old = change.old.get(id);
         if old.is_none() {
-            findings.add(&new.origin, Effect::Created, "the cluster is created".to_owned());
+            findings.add(&new.origin, Effect::Created, "the cluster is created");
         }
         fields::report(old, new, findings);
         pods::plan(old, new, findings);
@@ -103,7 +108,7 @@ pub(super) fn plan(Clusters(change): &Clusters, network: &Network, findings: &mu
             WhenDeleted::Delete => "the cluster is deleted with its volumes and all records on them",
             WhenDeleted::Retain => "all pods stop, so every client loses access; the volumes are kept",
         };
-        findings.add(&old.origin, Effect::ClusterDeleted, message.to_owned()).pods = pods::all(old);
+        findings.add(&old.origin, Effect::ClusterDeleted, message).pods = pods::all(old);
     }
 }
 
@@ -112,14 +117,12 @@ fn update(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
         && let Err(why) = new.object.spec.keeps_bucket(&offload.url())
     {
         let exception = "The operator allows it only if no broker has ever reached that bucket.";
-        findings
-            .add(&new.origin, Effect::Rejected, format!("ImmutableField: {why}"))
-            .detail([exception.to_owned()]);
+        findings.add(&new.origin, Effect::Rejected, format!("ImmutableField: {why}")).detail([exception]);
     }
     if topics::default_retention_ms(Some(&new.object)) < topics::default_retention_ms(Some(&old.object)) {
         let message = "a lower broker.retention-ms permanently deletes the older records of every unprotected topic \
                        without a retention of its own, including topics that no manifest declares";
-        findings.add(&new.origin, Effect::RecordsDeleted, message.to_owned());
+        findings.add(&new.origin, Effect::RecordsDeleted, message);
     }
     let deleting = topics::deleted_by_defaults(&old.object, &new.object);
     if !deleting.is_empty() {
@@ -139,11 +142,11 @@ fn update(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
         |item: &Item<Cluster>| item.object.metadata.annotations.as_ref()?.get(ANNOTATION_ROTATE_CA).cloned();
     if rotation(new).is_some() && rotation(new) != rotation(old) {
         let message = "its CA is replaced, so clients cannot connect unless they load the new one in time";
-        findings.add(&new.origin, Effect::ClientsStop, message.to_owned());
+        findings.add(&new.origin, Effect::ClientsStop, message);
     }
     exposure::report_services(&new.origin, &old.object.spec, &new.object.spec, findings);
     if old.object.spec.backups.is_some() && new.object.spec.backups.is_none() {
-        findings.add(&new.origin, Effect::Advice, "the scheduled backups of its metadata stop".to_owned());
+        findings.add(&new.origin, Effect::Advice, "the scheduled backups of its metadata stop");
     }
     access::of_cluster(old, new, findings);
 }

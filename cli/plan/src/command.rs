@@ -14,14 +14,19 @@ use tidemill_cli_common::{
 use crate::{
     build::Programs,
     clusters::{self, Clusters},
-    dead_letters, earlier, exchanges,
+    dead_letters::{self, Routes},
+    exchanges,
     finding::{Effect, Findings, Level, ObjectId},
     first_queues, groups,
     live::{self, Connection},
+    manifests::Manifests,
     mirrors,
     network::Network,
     objects::Objects,
-    protection, queues, references,
+    protection::Protected,
+    queues,
+    readers::Readers,
+    references,
     report::{self, Format},
     schemas,
     states::States,
@@ -106,17 +111,23 @@ pub(crate) fn compare_states(states: States, namespace: &str, connection: Option
     let mut losses = Vec::new();
     if !others.is_empty() {
         // A cluster can refute a finding, which another state must not bring back.
-        let mut known = compare(base.clone(), new.clone(), namespace, None);
+        let mut known = compare(base.clone(), new.clone(), namespace, None).all;
         let mut before = base.clone();
         before.documents.iter_mut().for_each(|document| document.set_default_namespace(namespace));
         let existing: BTreeSet<ObjectId> = before.documents.iter().map(tree::Document::id).collect();
         for (mut other, why) in others {
             // What cannot be evaluated has its finding from the new manifests.
             other.opaque.clone_from(&before.opaque);
-            let found =
-                earlier::losses(compare(before.clone(), other, namespace, None), &known, &existing, why);
-            known.all.extend_from_slice(&found.all);
-            losses.extend(found.all);
+            let mut found = compare(before.clone(), other, namespace, None).all;
+            // An object that the base lacks has nothing to lose.
+            found.retain(|finding| {
+                finding.level == Level::Destructive
+                    && finding.object.as_ref().is_none_or(|id| existing.contains(id))
+                    && !known.iter().any(|it| it.object == finding.object && it.message == finding.message)
+            });
+            found.iter_mut().for_each(|finding| finding.detail(why));
+            known.extend_from_slice(&found);
+            losses.extend(found);
         }
     }
     let mut findings = compare(base, new, namespace, connection);
@@ -138,28 +149,33 @@ pub(crate) fn compare(base: Tree, new: Tree, namespace: &str, connection: Option
     let topics = objects.of_kind("Topic", &mut findings);
     let schemas = objects.of_kind("Schema", &mut findings);
     clusters::plan(&clusters, &network, &mut findings);
-    references::to_storage(&clusters, &objects.pruning.storage, &mut findings);
+    references::to_storage(&clusters, &objects.pruning.gone, &mut findings);
     references::to_topics(&groups, &topics, &mut findings);
     references::to_subjects(&topics, &schemas, &mut findings);
-    let protected = protection::Protected::new(&topics, &groups, &clusters);
     let exchanges = objects.of_kind("Exchange", &mut findings);
-    let routing = dead_letters::Routing { groups: &groups, topics: &topics, exchanges: &exchanges };
-    let routes = dead_letters::Routes::new(routing);
-    topics::plan(&routes, &clusters, &protected, &mut findings);
-    groups::plan(&routes, &clusters, &protected, &mut findings);
-    queues::plan(&groups, &topics, &clusters, &mut findings);
-    first_queues::plan(&groups, &topics, &protected, &mut findings);
-    exchanges::plan(&exchanges, &clusters, &mut findings);
-    dead_letters::plan(&routes, &protected, &mut findings);
-    references::to_exchanges(&groups, &exchanges, &mut findings);
+    let all = &Manifests {
+        clusters: &clusters,
+        topics: &topics,
+        groups: &groups,
+        exchanges: &exchanges,
+        protected: Protected::new(&topics, &groups, &clusters),
+        readers: Readers::new(&groups),
+        routes: Routes::new(&groups, &topics, &exchanges),
+    };
+    topics::plan(all, &mut findings);
+    groups::plan(all, &mut findings);
+    queues::plan(all, &mut findings);
+    first_queues::plan(all, &mut findings);
+    exchanges::plan(all, &mut findings);
+    dead_letters::plan(all, &mut findings);
+    references::to_exchanges(all, &mut findings);
     mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
     schemas::plan(&schemas, &clusters, &mut findings);
     let users = objects.of_kind("User", &mut findings);
     users::plan(&users, &clusters, &mut findings);
-    references::to_credentials(&users, &objects.pruning.credentials, &mut findings);
+    references::to_credentials(&users, &objects.pruning.gone, &mut findings);
     if let Some(connection) = connection {
-        let manifests = live::Manifests { clusters: &clusters, topics: &topics, groups: &groups };
-        live::compare(connection, manifests, &mut findings);
+        live::compare(connection, all, &mut findings);
     }
     objects.pruning.explain(&mut findings);
     findings.finish();

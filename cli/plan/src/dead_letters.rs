@@ -9,21 +9,11 @@ use tidemill_types::exchange::Destination;
 
 use super::{
     finding::{Effect, Findings},
-    objects::Change,
-    protection::{self, Protected},
+    manifests::Manifests,
+    objects::{Change, ClusterKey},
+    protection,
     readers::topics_of,
 };
-
-/// The namespace and name of a Cluster.
-type ClusterKey<'a> = (&'a str, &'a str);
-
-/// The objects that declare exchanges or bindings.
-#[derive(Clone, Copy)]
-pub(super) struct Routing<'a> {
-    pub(super) groups: &'a Change<ConsumerGroup>,
-    pub(super) topics: &'a Change<Topic>,
-    pub(super) exchanges: &'a Change<Exchange>,
-}
 
 /// The objects before or after the change. A removed one still counts, because its removal has a finding of its own.
 fn side<K>(change: &Change<K>, is_new: bool) -> impl Iterator<Item = &K> {
@@ -31,43 +21,36 @@ fn side<K>(change: &Change<K>, is_new: bool) -> impl Iterator<Item = &K> {
     kept.chain(change.new.iter().filter(move |_| is_new)).map(|(_, item)| &item.object)
 }
 
-impl<'a> Routing<'a> {
-    /// The routes of each Cluster.
-    fn tables(self, is_new: bool) -> BTreeMap<ClusterKey<'a>, RoutingTable> {
-        let mut tables = BTreeMap::<_, RoutingTable>::new();
-        for exchange in side(self.exchanges, is_new) {
-            add_exchange(tables.entry(exchange.cluster_key()).or_default(), exchange);
-        }
-        let all = (side(self.groups, is_new).map(|object| (object.cluster_key(), object.desired_bindings())))
-            .chain(side(self.topics, is_new).map(|object| (object.cluster_key(), object.desired_bindings())))
-            .chain(
-                side(self.exchanges, is_new).map(|object| (object.cluster_key(), object.desired_bindings())),
-            );
-        for (cluster, desired) in all {
-            let Some((table, desired)) = tables.get_mut(&cluster).zip(desired) else { continue };
-            for binding in desired.bindings {
-                add_binding(table, binding);
-            }
-        }
-        tables
-    }
-}
-
 /// The routes of each Cluster before and after the change.
 pub(super) struct Routes<'a> {
-    pub(super) routing: Routing<'a>,
     tables: [BTreeMap<ClusterKey<'a>, RoutingTable>; 2],
     /// The table of a Cluster without Exchanges, which still has the default exchange.
     empty: RoutingTable,
 }
 
 impl<'a> Routes<'a> {
-    pub(super) fn new(routing: Routing<'a>) -> Self {
-        Self {
-            routing,
-            tables: [false, true].map(|is_new| routing.tables(is_new)),
-            empty: RoutingTable::default(),
-        }
+    pub(super) fn new(
+        groups: &'a Change<ConsumerGroup>,
+        topics: &'a Change<Topic>,
+        exchanges: &'a Change<Exchange>,
+    ) -> Self {
+        let tables = [false, true].map(|is_new| {
+            let mut tables = BTreeMap::<_, RoutingTable>::new();
+            for exchange in side(exchanges, is_new) {
+                add_exchange(tables.entry(exchange.cluster_key()).or_default(), exchange);
+            }
+            let all = (side(groups, is_new).map(|it| (it.cluster_key(), it.desired_bindings())))
+                .chain(side(topics, is_new).map(|it| (it.cluster_key(), it.desired_bindings())))
+                .chain(side(exchanges, is_new).map(|it| (it.cluster_key(), it.desired_bindings())));
+            for (cluster, desired) in all {
+                let Some((table, desired)) = tables.get_mut(&cluster).zip(desired) else { continue };
+                for binding in desired.bindings {
+                    add_binding(table, binding);
+                }
+            }
+            tables
+        });
+        Self { tables, empty: RoutingTable::default() }
     }
 
     /// The way of a queue's dead letters, if the manifests declare its exchange, or if it has a key for the default exchange.
@@ -85,19 +68,20 @@ impl<'a> Routes<'a> {
         let namespace = delivery.dead_letter_virtual_host.as_deref().unwrap_or_default();
         is_known.then_some(DeadLetterRoute { table, exchange, key, namespace, exists })
     }
+}
 
+impl<'a> Manifests<'a> {
     /// A protected queue whose dead letters need a destination for which `is_removed` holds. Brokers refuse to delete that.
     fn protected_sender(
         &self,
         cluster: ClusterKey<'_>,
-        protected: &Protected<'_>,
         is_removed: &dyn Fn(&Destination) -> bool,
         except: Option<&str>,
     ) -> Option<String> {
-        let (groups, remains) = (self.routing.groups, |to: &Destination| !is_removed(to));
+        let (Self { groups, routes, protected, .. }, remains) = (self, |to: &Destination| !is_removed(to));
         let needs_it = |queue: &'a ConsumerGroup, is_new| {
-            let routes = self.of(queue, is_new, &|_| true).zip(self.of(queue, is_new, &remains));
-            routes.is_some_and(|(with, without)| with.is_broken_by(&without))
+            let both = routes.of(queue, is_new, &|_| true).zip(routes.of(queue, is_new, &remains));
+            both.is_some_and(|(with, without)| with.is_broken_by(&without))
         };
         // Only what holds on both sides is certain, because the objects of a commit are applied in any order.
         let sender = groups.old.iter().find(|(id, old)| {
@@ -114,17 +98,17 @@ impl<'a> Routes<'a> {
     }
 
     /// Why a removed queue is kept for the dead letters of another.
-    pub(super) fn keeps_queue(&self, queue: &ConsumerGroup, protected: &Protected<'_>) -> Option<String> {
+    pub(super) fn keeps_queue(&self, queue: &ConsumerGroup) -> Option<String> {
         let name = queue.group_name();
         let is_removed = |to: &Destination| matches!(to, Destination::Queue(other) if other.as_str() == name);
-        self.protected_sender(queue.cluster_key(), protected, &is_removed, Some(name))
+        self.protected_sender(queue.cluster_key(), &is_removed, Some(name))
     }
 
     /// Why a removed topic is kept for the dead letters of a queue.
-    pub(super) fn keeps_topic(&self, topic: &Topic, protected: &Protected<'_>) -> Option<String> {
+    pub(super) fn keeps_topic(&self, topic: &Topic) -> Option<String> {
         let (cluster, name) = (topic.cluster_key(), topic.topic_name());
         let is_removed = |to: &Destination| match to {
-            Destination::Queue(queue) => side(self.routing.groups, false).any(|group| {
+            Destination::Queue(queue) => side(self.groups, false).any(|group| {
                 group.group_name() == queue.as_str()
                     && group.cluster_key() == cluster
                     && topics_of(group).first().is_some_and(|first| first == name)
@@ -132,12 +116,12 @@ impl<'a> Routes<'a> {
             Destination::Topic(other) => other.as_str() == name,
             Destination::Exchange(_) => false,
         };
-        self.protected_sender(cluster, protected, &is_removed, None)
+        self.protected_sender(cluster, &is_removed, None)
     }
 }
 
-pub(super) fn plan(routes: &Routes<'_>, protected: &Protected<'_>, findings: &mut Findings) {
-    let groups = routes.routing.groups;
+pub(super) fn plan(all: &Manifests<'_>, findings: &mut Findings) {
+    let Manifests { groups, routes, protected, .. } = all;
     let queues: BTreeSet<_> =
         side(groups, true).map(|group| (group.cluster_key(), group.group_name())).collect();
     for (id, item) in &groups.new {
@@ -154,8 +138,7 @@ pub(super) fn plan(routes: &Routes<'_>, protected: &Protected<'_>, findings: &mu
         let message = format!("{}, because {cause}", dropped(&new));
         match old {
             Some((old_item, old)) if old.is_broken_by(&new) => {
-                let (effect, message) = protection::deletion(protected.of_queue(old_item, item), message);
-                findings.add(&item.origin, effect, message);
+                protection::report(&item.origin, protected.of_queue(old_item, item), message, findings);
             }
             Some((_, old)) if (old.exchange, old.key) == (new.exchange, new.key) => {}
             _ if new.works() => {}

@@ -9,8 +9,7 @@ use serde_json::Value;
 
 use super::{
     appliers::{Applier, OWN_REPOSITORY, Tool},
-    finding::{Findings, Level, ObjectId},
-    states::Explanation,
+    finding::ObjectId,
     tree::{Document, Tree, items},
     variables::Variables,
 };
@@ -68,11 +67,7 @@ impl<'a> Earlier<'a> {
                 continue;
             }
             for reference in items(&document.value["spec"]["dependsOn"]) {
-                let other = ObjectId {
-                    kind: waiting.kind.clone(),
-                    namespace: reference["namespace"].as_str().unwrap_or(&waiting.namespace).to_owned(),
-                    name: reference["name"].as_str().unwrap_or_default().to_owned(),
-                };
+                let other = ObjectId::referred(&waiting.kind, reference, &waiting.namespace);
                 if is_parent(&other) {
                     return false;
                 }
@@ -111,26 +106,4 @@ impl<'a> Earlier<'a> {
         tree.documents.extend(self.base.documents.iter().filter(is_kept).cloned());
         tree.related.extend(self.base.related.iter().filter(is_kept).cloned());
     }
-}
-
-/// The losses of another state that `known` does not have. An object that the base lacks has nothing to lose.
-pub(super) fn losses(
-    third: Findings,
-    known: &Findings,
-    existing: &BTreeSet<ObjectId>,
-    why: Explanation,
-) -> Findings {
-    let mut losses = third;
-    losses.all.retain(|finding| {
-        finding.level == Level::Destructive
-            && finding.object.as_ref().is_none_or(|id| existing.contains(id))
-            && !known
-                .all
-                .iter()
-                .any(|other| other.object == finding.object && other.message == finding.message)
-    });
-    for finding in &mut losses.all {
-        finding.detail(why.map(str::to_owned));
-    }
-    losses
 }

@@ -12,12 +12,13 @@ use super::{
     adoption,
     clusters::Clusters,
     finding::{Effect, Findings},
-    objects::{Change, Item},
+    manifests::Manifests,
+    objects::Item,
     steps::{self, Step},
 };
 
-pub(super) fn plan(change: &Change<Exchange>, clusters: &Clusters, findings: &mut Findings) {
-    for step in steps::of(change, "exchange", clusters, findings) {
+pub(super) fn plan(Manifests { exchanges, clusters, .. }: &Manifests<'_>, findings: &mut Findings) {
+    for step in steps::of(exchanges, "exchange", clusters, findings) {
         match step {
             Step::Apply { old, new } => apply(old, new, clusters, findings),
             Step::Remove(old) => remove(old, findings),
@@ -68,6 +69,6 @@ pub(super) fn report_bindings<K>(
     let removed: Vec<String> = before.bindings.difference(&after.bindings).map(ToString::to_string).collect();
     if !removed.is_empty() {
         let message = "these bindings are removed, so their messages no longer arrive";
-        findings.add(&new.origin, Effect::BindingsRemoved, message.to_owned()).detail(removed);
+        findings.add(&new.origin, Effect::BindingsRemoved, message).detail(removed);
     }
 }

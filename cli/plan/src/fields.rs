@@ -15,30 +15,23 @@ const MAX_VALUE_CHARS: usize = 80;
 
 /// Reports the fields that change with their declared effects, and how `spec.paused` affects the plan.
 pub(super) fn report<K>(old: Option<&Item<K>>, new: &Item<K>, findings: &mut Findings) {
-    let lines = old.map(|old| differences(&old.spec, &new.spec));
-    let is_changed = lines.as_ref().is_none_or(|lines| !lines.is_empty());
+    let is_changed = old.is_none_or(|old| old.spec != new.spec);
     if new.spec["paused"] == true && is_changed {
         let message = "it is paused, so its changes take effect only when spec.paused is removed";
-        findings.add(&new.origin, Effect::Waits, message.to_owned());
+        findings.add(&new.origin, Effect::Waits, message);
     } else if new.spec["paused"] != true && old.is_some_and(|old| old.spec["paused"] == true) {
         let message = "its pause ends, so earlier changes that are not in this plan may take effect too";
-        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+        findings.add(&new.origin, Effect::NotChecked, message);
     }
     if let Some(old) = old.filter(|_| is_changed) {
         declared::report(&new.origin, &old.spec, &new.spec, findings);
-    }
-    if let Some(lines) = lines.filter(|_| is_changed) {
-        findings.add(&new.origin, Effect::Updated, "its spec changes".to_owned()).detail(lines);
+        let mut lines = Vec::new();
+        compare("spec", &old.spec, &new.spec, &mut lines);
+        findings.add(&new.origin, Effect::Updated, "its spec changes").detail(lines);
     }
 }
 
-/// One line for each field, as `spec.field: old -> new`.
-fn differences(old: &Value, new: &Value) -> Vec<String> {
-    let mut lines = Vec::new();
-    compare("spec", old, new, &mut lines);
-    lines
-}
-
+/// Adds one line for each field that differs, as `spec.field: old -> new`.
 fn compare(field: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
     if old == new {
         return;
@@ -52,10 +45,9 @@ fn compare(field: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
     for name in names.unwrap_or_default() {
         compare(&format!("{field}[{name}]"), named(old, name), named(new, name), lines);
     }
-    if lines.len() > known {
-        return;
+    if lines.len() == known {
+        lines.push(difference(field, old, new));
     }
-    lines.push(difference(field, old, new));
 }
 
 pub(super) fn keys<'a>(old: &'a Value, new: &'a Value) -> BTreeSet<&'a str> {

@@ -1,10 +1,11 @@
 //! What a plan consists of.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Display, path::PathBuf};
 
 use serde::Serialize;
+use serde_json::Value;
 use tidemill_cli_common::error::CliError;
-use tidemill_crd::{Outcome, Reason, Verdict};
+use tidemill_crd::{Outcome, Reason, Verdict, plan::owner};
 
 /// Lines of detail of one finding.
 const MAX_DETAILS: usize = 50;
@@ -62,39 +63,17 @@ pub(super) enum Effect {
 
 impl Effect {
     fn level(self) -> Level {
+        use Effect::*;
         match self {
-            Self::Invalid | Self::Rejected | Self::SchemaIncompatible => Level::Refused,
-            Self::ClusterDeleted
-            | Self::TopicDeleted
-            | Self::RecordsDeleted
-            | Self::GroupDeleted
-            | Self::OffsetsReset
-            | Self::ExchangeDeleted
-            | Self::SubjectDeleted
-            | Self::StorageRemoved
-            | Self::AccessLost
-            | Self::ClusterOpened
-            | Self::ClusterExposed
-            | Self::UnknownDeletion => Level::Destructive,
-            Self::PodsRestart
-            | Self::PodsRemoved
-            | Self::KeysMove
-            | Self::BindingsRemoved
-            | Self::SchemaBreaksReaders
-            | Self::TopicsPromoted
-            | Self::MirrorStopped
-            | Self::ClientsStop
-            | Self::UnknownReference
-            | Self::EmptyBase
-            | Self::Waits
-            | Self::NotChecked
-            | Self::Advice => Level::Warning,
-            Self::Created
-            | Self::Updated
-            | Self::HandedOver
-            | Self::Retained
-            | Self::PodsAdded
-            | Self::AccessGained => Level::Safe,
+            Invalid | Rejected | SchemaIncompatible => Level::Refused,
+            ClusterDeleted | TopicDeleted | RecordsDeleted | GroupDeleted | OffsetsReset
+            | ExchangeDeleted | SubjectDeleted | StorageRemoved | AccessLost | ClusterOpened
+            | ClusterExposed | UnknownDeletion => Level::Destructive,
+            PodsRestart | PodsRemoved | KeysMove | BindingsRemoved | SchemaBreaksReaders | TopicsPromoted
+            | MirrorStopped | ClientsStop | UnknownReference | EmptyBase | Waits | NotChecked | Advice => {
+                Level::Warning
+            }
+            Created | Updated | HandedOver | Retained | PodsAdded | AccessGained => Level::Safe,
         }
     }
 }
@@ -107,7 +86,24 @@ pub(super) struct ObjectId {
     pub(super) name: String,
 }
 
-impl std::fmt::Display for ObjectId {
+impl ObjectId {
+    pub(super) fn new(kind: &str, namespace: &str, name: &str) -> Self {
+        Self { kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    /// The owner that a claim of this object names.
+    pub(super) fn owner(&self) -> String {
+        owner(&self.kind, &self.namespace, &self.name)
+    }
+
+    /// The object with the `name` and the `namespace` of a reference, which leads to the namespace `from` by default.
+    pub(super) fn referred(kind: &str, reference: &Value, from: &str) -> Self {
+        let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str());
+        Self::new(kind, namespace.unwrap_or(from), name.unwrap_or_default())
+    }
+}
+
+impl Display for ObjectId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
@@ -135,8 +131,8 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    pub(super) fn detail(&mut self, lines: impl IntoIterator<Item = String>) {
-        self.details.extend(lines);
+    pub(super) fn detail(&mut self, lines: impl IntoIterator<Item = impl Into<String>>) {
+        self.details.extend(lines.into_iter().map(Into::into));
     }
 }
 
@@ -167,31 +163,54 @@ impl Findings {
     /// The plan of manifests that cannot be read.
     pub(super) fn of_error(error: &CliError) -> Self {
         let mut findings = Self::new(0, 0);
-        findings.add_for_file(&error.what, Effect::Invalid, error.why.clone()).detail(error.help.clone());
+        findings.add_for_file(&error.what, Effect::Invalid, &error.why).detail(&error.help);
         findings.finish();
         findings
     }
 
-    pub(super) fn add(&mut self, origin: &Origin, effect: Effect, message: String) -> &mut Finding {
+    pub(super) fn add(
+        &mut self,
+        origin: &Origin,
+        effect: Effect,
+        message: impl Into<String>,
+    ) -> &mut Finding {
         let finding = self.add_for_file(&origin.at, effect, message);
         finding.object = Some(origin.id.clone());
         finding
     }
 
-    pub(super) fn add_for_file(&mut self, at: &str, effect: Effect, message: String) -> &mut Finding {
-        let index = self.all.len();
-        self.all.push(Finding {
+    pub(super) fn add_for_file(
+        &mut self,
+        at: &str,
+        effect: Effect,
+        message: impl Into<String>,
+    ) -> &mut Finding {
+        self.all.push_mut(Finding {
             level: effect.level(),
             effect,
             object: None,
             source: at.to_owned(),
-            message,
+            message: message.into(),
             details: Vec::new(),
             pods: Vec::new(),
             records: None,
             is_guess: false,
-        });
-        &mut self.all[index]
+        })
+    }
+
+    pub(super) fn add_each(&mut self, origin: &Origin, effect: Effect, messages: Vec<String>) {
+        for message in messages {
+            self.add(origin, effect, message);
+        }
+    }
+
+    /// Reports a spec that the operator cannot plan.
+    pub(super) fn unless_invalid<T>(
+        &mut self,
+        origin: &Origin,
+        result: Result<T, impl Display>,
+    ) -> Option<T> {
+        result.inspect_err(|why| _ = self.add(origin, Effect::Rejected, format!("InvalidSpec: {why}"))).ok()
     }
 
     /// Reports a verdict with which the operator would not apply an object, and returns whether it is one.

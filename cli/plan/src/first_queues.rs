@@ -2,41 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_crd::{
-    ConsumerGroup, Topic,
-    group::GroupMode,
-    plan::{Declares, GroupWish},
-};
+use tidemill_crd::{ConsumerGroup, group::GroupMode, plan::Declares};
 use tidemill_types::{StartAt, setting::sentence};
 
-use super::{
-    adoption,
-    finding::Findings,
-    groups,
-    objects::Change,
-    protection::{self, Protected},
-    readers::topics_of,
-};
+use super::{adoption, finding::Findings, groups, manifests::Manifests, protection, readers::topics_of};
 
 /// What the group would delete as the first queue of `topic`.
 pub(super) fn loss(group: &ConsumerGroup, topic: &str) -> Option<String> {
-    let queue: GroupWish = groups::applied(group).config.filter(|group| group.mode != GroupMode::Stream)?;
+    let queue = groups::applied(group).config.filter(|group| group.mode != GroupMode::Stream)?;
     let how = if queue.start_at.is_some_and(|at| at != StartAt::Earliest) {
         "its startAt permanently deletes the earlier records".to_owned()
     } else {
-        Some(adoption::limits(&queue))
-            .filter(|deleting| !deleting.is_empty())
-            .map(|deleting| sentence(&deleting))?
+        sentence(&Some(adoption::limits(&queue)).filter(|deleting| !deleting.is_empty())?)
     };
     Some(format!("queue {} is the first to read topic {topic}, which has deleteOnAck, so {how}", queue.name))
 }
 
-pub(super) fn plan(
-    groups: &Change<ConsumerGroup>,
-    topics: &Change<Topic>,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
+pub(super) fn plan(Manifests { groups, topics, protected, .. }: &Manifests<'_>, findings: &mut Findings) {
     let freeing = topics.old.values().filter(|old| old.spec["deleteOnAck"] == true);
     let mut unread: BTreeSet<_> =
         freeing.map(|old| (old.object.cluster_key(), old.object.topic_name().to_owned())).collect();
@@ -52,9 +34,8 @@ pub(super) fn plan(
             {
                 let protector =
                     protected.topics_of(&new.object).find(|item| item.object.topic_name() == topic);
-                let (effect, message) =
-                    protection::deletion(protector.map(|item| item.origin.id.to_string()), message);
-                findings.add(&new.origin, effect, message);
+                let protector = protector.map(|item| item.origin.id.to_string());
+                protection::report(&new.origin, protector, message, findings);
             }
         }
     }

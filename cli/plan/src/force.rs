@@ -6,13 +6,12 @@ use std::collections::BTreeSet;
 use tidemill_crd::Duration;
 
 use super::{
-    finding::{Effect, Findings, ObjectId, Origin},
+    finding::{Effect, Findings, ObjectId},
     tree::{Document, Tree},
 };
 
 /// A day, and an hour for the alert to start.
 const SAFE_PURGE_AFTER_HOURS: u64 = 25;
-const FORCE: &str = "kustomize.toolkit.fluxcd.io/force";
 
 pub(super) fn warn_of_short_purges(tree: &Tree, findings: &mut Findings) {
     let forces = |applier: &&Document| {
@@ -20,14 +19,12 @@ pub(super) fn warn_of_short_purges(tree: &Tree, findings: &mut Findings) {
     };
     let forcing: BTreeSet<ObjectId> = tree.related.iter().filter(forces).map(Document::id).collect();
     for topic in tree.documents.iter().filter(|document| document.value["kind"] == "Topic") {
-        let (metadata, spec) = (&topic.value["metadata"], &topic.value["spec"]);
+        let spec = &topic.value["spec"];
         let Some(purge_after) = spec["purgeAfter"].as_str() else { continue };
         let is_short =
             Duration::new(purge_after).millis().is_ok_and(|ms| ms < SAFE_PURGE_AFTER_HOURS * 3_600_000);
         let is_forced = topic.applier.as_ref().is_some_and(|applier| forcing.contains(applier))
-            || ["annotations", "labels"].iter().any(|field| {
-                metadata[*field][FORCE].as_str().is_some_and(|v| v.eq_ignore_ascii_case("enabled"))
-            });
+            || topic.sets("force", "enabled");
         let keeps_records = spec["deletionProtection"] == true
             || spec["deletionPolicy"].as_str().is_some_and(|policy| policy != "Delete");
         if is_short && is_forced && !keeps_records {
@@ -35,7 +32,7 @@ pub(super) fn warn_of_short_purges(tree: &Tree, findings: &mut Findings) {
                 "Flux applies it with `force`, and so deletes it after an invalid change, which purges its records after {purge_after}; \
                  turn `force` off, or raise spec.purgeAfter to {SAFE_PURGE_AFTER_HOURS}h or more"
             );
-            findings.add(&Origin { id: topic.id(), at: topic.at.clone() }, Effect::Advice, message);
+            findings.add(&topic.origin(), Effect::Advice, message);
         }
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     glob,
-    tree::{Document, items},
+    tree::{Document, items, strings},
 };
 
 /// `files` are the manifests, whose folders are the candidates. A template with other parameters than the path generates nothing.
@@ -45,36 +45,27 @@ fn selects(directories: &[Value], folder: &str) -> bool {
 fn application(set: &Value, folder: &str) -> Option<Value> {
     let template = &set["spec"]["template"];
     let (mut name, mut spec) = (template["metadata"]["name"].clone(), template["spec"].clone());
-    fill(&mut name, folder)?;
-    fill(&mut spec, folder)?;
+    for text in [&mut name, &mut spec].into_iter().flat_map(strings) {
+        *text = filled(text.as_str()?, folder)?.into();
+    }
     let is_preserved = set["spec"]["syncPolicy"]["preserveResourcesOnDeletion"] == true;
     let finalizers = Vec::from_iter((!is_preserved).then_some("resources-finalizer.argocd.argoproj.io"));
     let metadata = json!({"name": name, "namespace": set["metadata"]["namespace"], "finalizers": finalizers});
     Some(json!({"apiVersion": set["apiVersion"], "kind": "Application", "metadata": metadata, "spec": spec}))
 }
 
-fn fill(value: &mut Value, folder: &str) -> Option<()> {
-    match value {
-        Value::Object(map) => map.values_mut().try_for_each(|value| fill(value, folder)),
-        Value::Array(list) => list.iter_mut().try_for_each(|value| fill(value, folder)),
-        Value::String(text) => {
-            let mut parts = text.split("{{");
-            let mut filled = parts.next()?.to_owned();
-            for part in parts {
-                let (parameter, rest) = part.split_once("}}")?;
-                filled += match parameter.trim() {
-                    "path" | ".path.path" => folder,
-                    "path.basename"
-                    | ".path.basename"
-                    | "path.basenameNormalized"
-                    | ".path.basenameNormalized" => folder.rsplit('/').next()?,
-                    _ => return None,
-                };
-                filled += rest;
-            }
-            *text = filled;
-            Some(())
-        }
-        _ => Some(()),
+fn filled(text: &str, folder: &str) -> Option<String> {
+    let mut parts = text.split("{{");
+    let mut filled = parts.next()?.to_owned();
+    for part in parts {
+        let (parameter, rest) = part.split_once("}}")?;
+        let parameter = parameter.trim();
+        filled += match (parameter, parameter.strip_prefix('.').unwrap_or(parameter)) {
+            ("path" | ".path.path", _) => folder,
+            (_, "path.basename" | "path.basenameNormalized") => folder.rsplit('/').next()?,
+            _ => return None,
+        };
+        filled += rest;
     }
+    Some(filled)
 }

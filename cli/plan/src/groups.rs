@@ -15,36 +15,26 @@ use tidemill_types::setting::sentence;
 
 use super::{
     adoption,
-    clusters::Clusters,
-    dead_letters::Routes,
     exchanges::report_bindings,
     finding::{Effect, Findings},
     key_patterns,
+    manifests::Manifests,
     objects::Item,
-    protection::{self, Protected},
-    queues,
+    protection, queues,
     readers::topics_of,
     steps::{self, Step},
 };
 
-pub(super) fn plan(
-    routes: &Routes<'_>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
-    let (change, mut created) = (routes.routing.groups, Vec::new());
-    let mut removed = BTreeMap::new();
-    for step in steps::of(change, "group", clusters, findings) {
+pub(super) fn plan(all: &Manifests<'_>, findings: &mut Findings) {
+    let (mut created, mut removed) = (Vec::new(), BTreeMap::new());
+    for step in steps::of(all.groups, "group", all.clusters, findings) {
         match step {
             Step::Apply { old, new } => {
-                apply(old, new, clusters, protected, findings);
-                if old.is_none() {
-                    created.push(new);
-                }
+                apply(old, new, all, findings);
+                created.extend(old.is_none().then_some(new));
             }
             Step::Remove(old) => {
-                remove(old, routes, clusters, protected, findings);
+                remove(old, all, findings);
                 removed.insert(subscription(&old.object), old.object.group_name());
             }
         }
@@ -90,13 +80,12 @@ pub(super) fn applied(group: &ConsumerGroup) -> GroupSeen {
 fn apply(
     old: Option<&Item<ConsumerGroup>>,
     new: &Item<ConsumerGroup>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
+    all: &Manifests<'_>,
     findings: &mut Findings,
 ) {
     let name = new.object.group_name();
     let before = old.map(|old| applied(&old.object));
-    let plan = run(&new.object, clusters.gate(new, &new.object.needs()), before.clone(), false);
+    let plan = run(&new.object, all.clusters.gate(new, &new.object.needs()), before.clone(), false);
     if findings.add_if_blocked(&new.origin, &plan.verdict) {
         return;
     }
@@ -105,7 +94,7 @@ fn apply(
         match (action, old) {
             (GroupAction::Declare { wish: config, .. }, Some(old)) => {
                 if let Some(stored) = &stored {
-                    report_losses(new, stored, config, protected.of_queue(old, new), findings);
+                    report_losses(new, stored, config, all.protected.of_queue(old, new), findings);
                 }
             }
             (GroupAction::Declare { wish: config, .. }, None) => {
@@ -143,17 +132,17 @@ fn report_losses(
         [before, after].map(|group| Options::stored(&group.settings.iter().collect()));
     let mut deleting = deletions(name, &old_options, &new_options);
     // Brokers refuse what they take for a deletion in a protected queue, so their result stands there.
-    let [old_keys, new_keys] =
-        [before, after].map(|group| group.settings.get(keys::FILTER_KEY).map_or("#", String::as_str));
-    deleting.retain(|deletion| {
-        deletion.key != keys::FILTER_KEY || protector.is_some() || !key_patterns::covers(new_keys, old_keys)
-    });
+    if protector.is_none() {
+        key_patterns::excuse_wider(
+            &mut deleting,
+            [before, after].map(|group| group.settings.get(keys::FILTER_KEY)),
+        );
+    }
     if before.mode != after.mode {
         let message = format!("group {name} has the mode {:?}, which cannot change", before.mode);
         findings.add(&new.origin, Effect::Rejected, message);
     } else if !deleting.is_empty() {
-        let (effect, message) = protection::deletion(protector, sentence(&deleting));
-        findings.add(&new.origin, effect, message);
+        protection::report(&new.origin, protector, sentence(&deleting), findings);
     } else if after.offsets_retention_ms.unwrap_or(u64::MAX) < before.offsets_retention_ms.unwrap_or(u64::MAX)
     {
         let message = format!("group {name} loses its offsets sooner while it has no members");
@@ -168,18 +157,10 @@ fn report_losses(
     }
 }
 
-fn remove(
-    old: &Item<ConsumerGroup>,
-    routes: &Routes<'_>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
+fn remove(old: &Item<ConsumerGroup>, all: &Manifests<'_>, findings: &mut Findings) {
     let keeper = || {
-        let topic = protected.keeper_of(&old.object, routes.routing.groups);
-        topic
-            .map(|topic| format!("{topic} has deletion protection"))
-            .or_else(|| routes.keeps_queue(&old.object, protected))
+        let topic = all.protected.keeper_of(&old.object, all.groups);
+        topic.map(|topic| format!("{topic} has deletion protection")).or_else(|| all.keeps_queue(&old.object))
     };
     let name = old.object.group_name();
     let plan = run(&old.object, ClusterGate::Open, Some(applied(&old.object)), true);
@@ -199,6 +180,6 @@ fn remove(
     };
     findings.add(&old.origin, effect, message);
     if effect == Effect::GroupDeleted {
-        queues::report_deleted_storage(old, routes.routing, clusters, findings);
+        queues::report_deleted_storage(old, all, findings);
     }
 }

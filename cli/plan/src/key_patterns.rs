@@ -1,12 +1,19 @@
 //! Decides whether a queue's key patterns become wider. Brokers use a quicker test, which can miss that.
 
-use tidemill_types::RecordFilter;
+use tidemill_queue::keys::FILTER_KEY;
+use tidemill_types::{RecordFilter, setting::Deletion};
 
 /// Keys that are tried for one pattern. A pattern that needs more counts as not covered.
 const MAX_KEYS: usize = 1_024;
 
+/// Removes a change of the key patterns from `deleting` if the new ones match every key that the old ones match.
+pub(super) fn excuse_wider(deleting: &mut Vec<Deletion>, patterns: [Option<&String>; 2]) {
+    let [old, new] = patterns.map(|patterns| patterns.map_or("#", String::as_str));
+    deleting.retain(|deletion| deletion.key != FILTER_KEY || !covers(new, old));
+}
+
 /// Whether the comma-separated patterns `wide` match every key that those in `narrow` match.
-pub(super) fn covers(wide: &str, narrow: &str) -> bool {
+fn covers(wide: &str, narrow: &str) -> bool {
     let mut filter = RecordFilter::default();
     if filter.add_keys(wide).is_err() {
         return false;

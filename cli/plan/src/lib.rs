@@ -42,6 +42,7 @@ mod glob;
 mod groups;
 mod key_patterns;
 mod live;
+mod manifests;
 mod markdown;
 mod mirrors;
 mod network;

@@ -19,7 +19,7 @@ pub(super) fn plan(change: &Change<Mirror>, clusters: &Clusters, findings: &mut 
             }
             Step::Remove(old) => {
                 let message = "copying stops; its topics stay, and are read-only unless they were promoted";
-                findings.add(&old.origin, Effect::MirrorStopped, message.to_owned());
+                findings.add(&old.origin, Effect::MirrorStopped, message);
             }
         }
     }
@@ -42,7 +42,7 @@ fn apply(old: Option<&Mirror>, new: &Item<Mirror>, clusters: &Clusters, findings
     let done = old.and_then(|old| old.spec.resync.as_ref());
     if let Some(resync) = spec.resync.as_ref().filter(|resync| done.is_none_or(|done| done.id != resync.id)) {
         let message = "the local records of these topics are deleted and copied again";
-        findings.add(&new.origin, Effect::RecordsDeleted, message.to_owned()).detail(resync.topics.clone());
+        findings.add(&new.origin, Effect::RecordsDeleted, message).detail(resync.topics.clone());
     }
     if let Some(promote) =
         spec.promote.as_ref().filter(|_| old.is_none_or(|old| old.spec.promote != spec.promote))
@@ -55,6 +55,6 @@ fn apply(old: Option<&Mirror>, new: &Item<Mirror>, clusters: &Clusters, findings
                 "these topics are promoted at once, without the records that are not copied yet"
             }
         };
-        findings.add(&new.origin, Effect::TopicsPromoted, message.to_owned()).detail(promote.topics.clone());
+        findings.add(&new.origin, Effect::TopicsPromoted, message).detail(promote.topics.clone());
     }
 }

@@ -11,17 +11,13 @@ use tidemill_crd::{
 use super::{
     finding::ObjectId,
     objects::Item,
-    tree::{Tree, items},
+    tree::{Tree, is_among, items},
 };
 
 /// The groups and kinds of the objects that are read, besides Services.
-const KINDS: [(&str, &str); 6] = [
-    ("networking.k8s.io", "NetworkPolicy"),
-    ("networking.k8s.io", "Ingress"),
-    ("gateway.networking.k8s.io", "GRPCRoute"),
-    ("gateway.networking.k8s.io", "HTTPRoute"),
-    ("gateway.networking.k8s.io", "TCPRoute"),
-    ("gateway.networking.k8s.io", "TLSRoute"),
+const KINDS: [(&str, &str); 2] = [
+    ("networking.k8s.io", "NetworkPolicy Ingress"),
+    ("gateway.networking.k8s.io", "GRPCRoute HTTPRoute TCPRoute TLSRoute"),
 ];
 
 const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
@@ -44,11 +40,8 @@ pub(super) struct Network {
 
 /// Whether an object is of one of [`KINDS`], or a Service that selects the pods of a Cluster.
 pub(super) fn is_relevant(value: &Value) -> bool {
-    let group = value["apiVersion"].as_str().and_then(|version| version.split('/').next());
-    if group == Some("v1") && value["kind"] == "Service" {
-        return POD_LABELS.iter().any(|label| value["spec"]["selector"][label].is_string());
-    }
-    KINDS.iter().any(|(known, kind)| group == Some(*known) && value["kind"] == *kind)
+    let has_label = |label: &&str| value["spec"]["selector"][label].is_string();
+    is_among(value, &KINDS) || (is_among(value, &[("v1", "Service")]) && POD_LABELS.iter().any(has_label))
 }
 
 impl Network {
@@ -145,14 +138,8 @@ fn backends(spec: &Value, namespace: &str) -> Vec<ObjectId> {
         references.extend(items(&rule["backendRefs"]));
         references.extend(items(&rule["http"]["paths"]).iter().map(|path| &path["backend"]["service"]));
     }
-    let id = |reference: &Value| {
-        Some(ObjectId {
-            kind: "Service".to_owned(),
-            namespace: reference["namespace"].as_str().unwrap_or(namespace).to_owned(),
-            name: reference["name"].as_str()?.to_owned(),
-        })
-    };
-    references.into_iter().filter_map(id).collect()
+    references.retain(|reference| reference["name"].is_string());
+    references.into_iter().map(|reference| ObjectId::referred("Service", reference, namespace)).collect()
 }
 
 #[cfg(test)]

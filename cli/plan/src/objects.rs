@@ -1,6 +1,6 @@
 //! Validates the new objects as the API server does, and gives both sides their types.
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -15,6 +15,10 @@ use super::{
     strays,
     tree::{Document, Tree},
 };
+
+/// The namespace and name of a Cluster.
+pub(super) type ClusterKey<'a> = (&'a str, &'a str);
+type Documents = BTreeMap<ObjectId, Document>;
 
 /// An object as the API server would store it.
 #[derive(Debug)]
@@ -32,11 +36,18 @@ pub(super) struct Change<K> {
     pub(super) new: BTreeMap<ObjectId, Item<K>>,
 }
 
+impl<K> Change<K> {
+    /// Those of both sides.
+    pub(super) fn objects(&self) -> impl Iterator<Item = &K> {
+        self.old.values().chain(self.new.values()).map(|item| &item.object)
+    }
+}
+
 /// The objects of all kinds. One that the API server would refuse stays as it is in the base.
 #[derive(Debug)]
 pub(super) struct Objects {
-    old: BTreeMap<ObjectId, Document>,
-    new: BTreeMap<ObjectId, Document>,
+    old: Documents,
+    new: Documents,
     pub(super) pruning: Pruning,
 }
 
@@ -51,7 +62,7 @@ impl Objects {
         {
             let message =
                 "it has no Tidemill objects, so every object counts as new; check its path and its build";
-            findings.add_for_file("--base", Effect::EmptyBase, message.to_owned());
+            findings.add_for_file("--base", Effect::EmptyBase, message);
         }
         for (at, why) in &base.unreadable {
             let message = format!(
@@ -67,11 +78,10 @@ impl Objects {
         let mut old = by_id(base.documents, Effect::UnknownDeletion, findings);
         let mut proposed = by_id(tree.documents, Effect::Invalid, findings);
         remove_unresolved(&mut old, &mut proposed, &pruning, findings);
-        for (id, document) in
-            old.iter().filter(|(id, _)| Kind::of(&id.kind).is_none_or(|kind| kind.name() != id.kind))
-        {
+        let is_known = |kind: &str| Kind::of(kind).is_some_and(|known| known.name() == kind);
+        for (_, document) in old.iter().filter(|(id, _)| !is_known(&id.kind)) {
             let message = "its kind is unknown in the base, so the plan cannot tell what is in the cluster";
-            findings.add(&origin(id, document), Effect::UnknownDeletion, message.to_owned());
+            findings.add(&document.origin(), Effect::UnknownDeletion, message);
         }
         let mut new = BTreeMap::new();
         for (id, document) in proposed {
@@ -81,20 +91,16 @@ impl Objects {
             let mut problems = problems(&document.value, old_value);
             let (refusals, warnings) = apply_problems(&document.value, old_value, base.is_given);
             problems.extend(refusals);
-            for warning in warnings {
-                findings.add(&origin(&id, &document), Effect::Advice, warning);
-            }
+            findings.add_each(&document.origin(), Effect::Advice, warnings);
             if !problems.is_empty() {
-                for problem in problems {
-                    findings.add(&origin(&id, &document), Effect::Invalid, problem);
-                }
+                findings.add_each(&document.origin(), Effect::Invalid, problems);
                 new.extend(before.filter(|_| !is_deleted).map(|before| (id, before.clone())));
             } else if !is_deleted {
                 new.insert(id, document);
             } else if before.is_some_and(|before| before.value["spec"] != document.value["spec"]) {
                 let message =
                     "its spec changes too, and may be applied before or after the object is deleted";
-                findings.add(&origin(&id, &document), Effect::UnknownDeletion, message.to_owned());
+                findings.add(&document.origin(), Effect::UnknownDeletion, message);
             }
         }
         // An object that is missing may be in the part that cannot be read.
@@ -107,68 +113,49 @@ impl Objects {
     }
 
     pub(super) fn of_kind<K: DeserializeOwned>(&self, kind: &str, findings: &mut Findings) -> Change<K> {
-        let mut change = Change { old: BTreeMap::new(), new: BTreeMap::new() };
-        for (id, document) in self.old.iter().filter(|(id, _)| id.kind == kind) {
-            match item(id, document) {
-                Ok(item) => {
-                    change.old.insert(id.clone(), item);
-                }
-                Err((origin, why)) if self.new.contains_key(id) => {
-                    let message = format!(
-                        "it is invalid in the base, so the plan cannot tell what the change deletes: {why}"
-                    );
-                    findings.add(&origin, Effect::UnknownDeletion, message);
-                }
-                Err((origin, why)) => {
-                    let message =
-                        format!("it is removed, and is too invalid to tell what that deletes: {why}");
-                    findings.add(&origin, Effect::UnknownDeletion, message);
-                }
-            }
-        }
-        for (id, document) in self.new.iter().filter(|(id, _)| id.kind == kind) {
-            match item(id, document) {
-                Ok(item) => {
-                    change.new.insert(id.clone(), item);
-                }
-                Err((origin, why)) => {
-                    findings.add(&origin, Effect::Invalid, why);
-                }
-            }
-        }
-        change
+        let old = typed(&self.old, kind, |origin, why| {
+            let problem = if self.new.contains_key(&origin.id) {
+                "it is invalid in the base, so the plan cannot tell what the change deletes"
+            } else {
+                "it is removed, and is too invalid to tell what that deletes"
+            };
+            findings.add(origin, Effect::UnknownDeletion, format!("{problem}: {why}"));
+        });
+        let new = typed(&self.new, kind, |origin, why| {
+            findings.add(origin, Effect::Invalid, why);
+        });
+        Change { old, new }
     }
 }
 
-fn item<K: DeserializeOwned>(id: &ObjectId, document: &Document) -> Result<Item<K>, (Origin, String)> {
-    let origin = origin(id, document);
-    let mut stored = validation::stored(&document.value);
-    let spec = stored["spec"].clone();
-    if let Some(spec) = stored.get_mut("spec").and_then(Value::as_object_mut) {
-        spec.remove("paused");
+/// The objects of one kind. `report` gets those that do not fit its type, with the reason.
+fn typed<K: DeserializeOwned>(
+    side: &Documents,
+    kind: &str,
+    mut report: impl FnMut(&Origin, String),
+) -> BTreeMap<ObjectId, Item<K>> {
+    let mut items = BTreeMap::new();
+    for (id, document) in side.iter().filter(|(id, _)| id.kind == kind) {
+        let (origin, mut stored) = (document.origin(), validation::stored(&document.value));
+        let spec = stored["spec"].clone();
+        if let Some(spec) = stored.get_mut("spec").and_then(Value::as_object_mut) {
+            spec.remove("paused");
+        }
+        match serde_json::from_value(stored) {
+            Ok(object) => drop(items.insert(id.clone(), Item { origin, spec, object })),
+            Err(error) => report(&origin, error.to_string()),
+        }
     }
-    match serde_json::from_value(stored) {
-        Ok(object) => Ok(Item { origin, spec, object }),
-        Err(error) => Err((origin, error.to_string())),
-    }
-}
-
-fn origin(id: &ObjectId, document: &Document) -> Origin {
-    Origin { id: id.clone(), at: document.at.clone() }
+    items
 }
 
 /// Removes the objects that need an unknown variable. One that stays as it is deletes nothing.
-fn remove_unresolved(
-    old: &mut BTreeMap<ObjectId, Document>,
-    new: &mut BTreeMap<ObjectId, Document>,
-    pruning: &Pruning,
-    findings: &mut Findings,
-) {
+fn remove_unresolved(old: &mut Documents, new: &mut Documents, pruning: &Pruning, findings: &mut Findings) {
     let mut unresolved = BTreeMap::new();
     for (id, document) in old.iter().chain(new.iter()) {
-        unresolved.extend(
-            document.unresolved.clone().map(|variable| (id.clone(), (origin(id, document), variable))),
-        );
+        if let Some(variable) = &document.unresolved {
+            unresolved.insert(id.clone(), (document.origin(), variable.clone()));
+        }
     }
     let mut unchanged = 0;
     for (id, (origin, variable)) in unresolved {
@@ -193,30 +180,21 @@ fn remove_unresolved(
 }
 
 /// A second definition of an object is reported as `duplicate`.
-fn by_id(
-    documents: Vec<Document>,
-    duplicate: Effect,
-    findings: &mut Findings,
-) -> BTreeMap<ObjectId, Document> {
-    let mut all: BTreeMap<ObjectId, Document> = BTreeMap::new();
+fn by_id(documents: Vec<Document>, duplicate: Effect, findings: &mut Findings) -> Documents {
+    let mut all = Documents::new();
     for mut document in documents {
         if let Some(object) = document.value.as_object_mut() {
             object.remove("status");
         }
         let id = document.id();
-        match all.entry(id) {
-            Entry::Vacant(entry) => {
-                entry.insert(document);
-            }
-            // It does not matter which of two equal objects of the base was applied.
-            Entry::Occupied(first) if duplicate != Effect::Invalid && first.get().value == document.value => {
-            }
-            Entry::Occupied(first) => {
-                let origin = Origin { id: first.key().clone(), at: document.at };
-                let message =
-                    format!("it is already defined in {}; plan each environment by itself", first.get().at);
-                findings.add(&origin, duplicate, message);
-            }
+        let Some(first) = all.get(&id) else {
+            all.insert(id, document);
+            continue;
+        };
+        // It does not matter which of two equal objects of the base was applied.
+        if duplicate == Effect::Invalid || first.value != document.value {
+            let message = format!("it is already defined in {}; plan each environment by itself", first.at);
+            findings.add(&document.origin(), duplicate, message);
         }
     }
     all

@@ -48,22 +48,22 @@ pub(super) fn plan(
     match (before.map(Openness::of_base), after) {
         (None, Openness::Open) => {
             let message = "it is open, so every pod that can reach a listener gets full access";
-            findings.add(origin, Effect::Advice, message.to_owned());
+            findings.add(origin, Effect::Advice, message);
         }
         (Some(Openness::Closed | Openness::Unknown), Openness::Open) => {
             let message = "openListeners gives full access to everybody who can reach a listener";
             let outside = exposure::gained(None, &new.object.spec);
-            findings.add(origin, Effect::ClusterOpened, message.to_owned()).detail(outside);
+            findings.add(origin, Effect::ClusterOpened, message).detail(outside);
             return;
         }
         (Some(Openness::Open), Openness::Closed) => {
             let message = "clients without TLS and credentials lose access";
-            findings.add(origin, Effect::AccessLost, message.to_owned());
+            findings.add(origin, Effect::AccessLost, message);
         }
         (Some(Openness::Unknown), Openness::Closed) => {
             let message =
                 "if it is open now, its pods restart, and clients without TLS and credentials lose access";
-            unless_closed(findings.add(origin, Effect::AccessLost, message.to_owned()));
+            unless_closed(findings.add(origin, Effect::AccessLost, message));
         }
         _ => {}
     }
@@ -77,10 +77,10 @@ pub(super) fn plan(
     }
     if after == Openness::Open {
         let message = "it is open, and more clients can reach it, who all get full access";
-        findings.add(origin, Effect::ClusterExposed, message.to_owned()).detail(ways);
+        findings.add(origin, Effect::ClusterExposed, message).detail(ways);
     } else {
         let message = "more clients can reach it, who all get full access if it is open";
-        let finding = findings.add(origin, Effect::ClusterExposed, message.to_owned());
+        let finding = findings.add(origin, Effect::ClusterExposed, message);
         finding.detail(ways);
         unless_closed(finding);
     }
@@ -91,7 +91,6 @@ fn unless_closed(finding: &mut Finding) {
     finding.is_guess = true;
     finding.detail([
         "A Cluster without spec.security is open if it was created before security became the default. \
-                     To rule that out, plan with --server or --context and a user's credentials."
-            .to_owned(),
+                     To rule that out, plan with --server or --context and a user's credentials.",
     ]);
 }

@@ -8,6 +8,7 @@ use super::{
     clusters::Clusters,
     finding::{Effect, Findings},
     objects::Item,
+    topics::is_on,
 };
 
 /// The bookies of a Cluster, and what a topic needs of them.
@@ -40,11 +41,7 @@ impl Demand {
 pub(super) fn of_cluster(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &mut Findings) {
     let has_brokers = |item: &Item<Cluster>| item.object.spec.brokers.replicas > 0;
     if !has_brokers(new) && old.is_none_or(has_brokers) {
-        findings.add(
-            &new.origin,
-            Effect::ClientsStop,
-            "it has no brokers, so no client can connect".to_owned(),
-        );
+        findings.add(&new.origin, Effect::ClientsStop, "it has no brokers, so no client can connect");
     }
     let lacks_bookies = |item: &Item<Cluster>| {
         let demand = Demand::new(&item.object, Replication::default());
@@ -68,9 +65,7 @@ pub(super) fn of_topic(
     findings: &mut Findings,
 ) {
     let name = &after.name;
-    let is_writable =
-        |topic: &v1::TopicState| topic.config.get(READ_ONLY).is_none_or(|value| value != "true");
-    if before.is_some_and(is_writable) && !is_writable(after) {
+    if is_on(&after.config, READ_ONLY) && before.is_some_and(|before| !is_on(&before.config, READ_ONLY)) {
         let message = format!("topic {name} becomes read-only, so its producers are refused");
         findings.add(&new.origin, Effect::ClientsStop, message);
     }

@@ -98,13 +98,7 @@ pub(super) fn all(item: &Item<Cluster>) -> Vec<String> {
 pub(super) fn plan(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &mut Findings) {
     let before = old.map(|old| desired_state(&old.object.spec, None));
     let after = desired_state(&new.object.spec, before.as_ref());
-    let new_sets = match sets(new, &after) {
-        Ok(sets) => sets,
-        Err(error) => {
-            findings.add(&new.origin, Effect::Rejected, format!("InvalidSpec: {error}"));
-            return;
-        }
-    };
+    let Some(new_sets) = findings.unless_invalid(&new.origin, sets(new, &after)) else { return };
     let old_sets = match old.zip(before.as_ref()).map(|(old, before)| sets_in_base(old, before)).transpose() {
         Ok(sets) => sets.unwrap_or_default(),
         Err(why) => {
@@ -124,16 +118,13 @@ pub(super) fn plan(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &
         added.extend(set.pods(existing..set.replicas()));
     }
     if let Some((old, before)) = old.zip(before.as_ref()).filter(|_| !restarted.is_empty()) {
-        let finding = findings.add(
-            &new.origin,
-            Effect::PodsRestart,
-            "these pods restart in a rolling update".to_owned(),
-        );
+        let finding =
+            findings.add(&new.origin, Effect::PodsRestart, "these pods restart in a rolling update");
         finding.pods = restarted;
         finding.detail(conditions(&old.object.spec, &new.object.spec, before, &after));
     }
     if !added.is_empty() {
-        findings.add(&new.origin, Effect::PodsAdded, "these pods are added".to_owned()).pods = added;
+        findings.add(&new.origin, Effect::PodsAdded, "these pods are added").pods = added;
     }
     report_removed(new, &old_sets, &new_sets, findings);
 }
@@ -151,13 +142,13 @@ fn report_removed(new: &Item<Cluster>, old_sets: &[Set], new_sets: &[Set], findi
         };
         if remaining < set.replicas() {
             let pods = set.pods(remaining..set.replicas()).collect();
-            findings.add(&new.origin, Effect::PodsRemoved, message.to_owned()).pods = pods;
+            findings.add(&new.origin, Effect::PodsRemoved, message).pods = pods;
         }
     }
 }
 
 /// What else is worth knowing about a rolling update.
-fn conditions(old: &ClusterSpec, new: &ClusterSpec, before: &Wishes, after: &Wishes) -> Vec<String> {
+fn conditions(old: &ClusterSpec, new: &ClusterSpec, before: &Wishes, after: &Wishes) -> Vec<&'static str> {
     let changes_image = before.image != after.image;
     let was_unnamed = old.named_image(REPOSITORY).is_none();
     [
@@ -169,7 +160,6 @@ fn conditions(old: &ClusterSpec, new: &ClusterSpec, before: &Wishes, after: &Wis
         (changes_image && was_unnamed, "The base names no version, so the pods may run this image already."),
     ]
     .into_iter()
-    .filter(|(applies, _)| *applies)
-    .map(|(_, line)| line.to_owned())
+    .filter_map(|(applies, line)| applies.then_some(line))
     .collect()
 }

@@ -37,13 +37,7 @@ fn policies_of(cluster: &Cluster) -> Result<Policies, String> {
 }
 
 pub(super) fn plan(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &mut Findings) {
-    let after = match policies_of(&new.object) {
-        Ok(policies) => policies,
-        Err(why) => {
-            findings.add(&new.origin, Effect::Rejected, format!("InvalidSpec: {why}"));
-            return;
-        }
-    };
+    let Some(after) = findings.unless_invalid(&new.origin, policies_of(&new.object)) else { return };
     // A new Cluster has no queues, and the operator has applied none of the policies of an invalid one.
     let Some(before) = old.map(|old| policies_of(&old.object).unwrap_or_default()) else { return };
     // The types of queue often have the same effect, which is reported once.

@@ -9,9 +9,10 @@ use tidemill_types::{
 
 use super::{
     clusters::Clusters,
-    finding::Effect,
+    finding::{Effect, Finding, Findings, Origin},
     objects::{Change, Item},
     readers::topics_of,
+    topics::is_on,
 };
 
 /// The objects that are protected in the base, and whose protection the change does not lift. Removing an object lifts nothing.
@@ -50,14 +51,10 @@ impl<'a> Protected<'a> {
             spec.delete_on_ack == Some(true) || spec.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true")
         };
         let kept = topics.old.iter().filter(|(id, old)| {
-            let defaults =
-                clusters.before(&old.object).and_then(|cluster| cluster.spec.topic_defaults.as_ref());
+            let keeps = |new: &Item<Topic>| is_consumed(&new.object) && !new.object.spec.lifts_protection();
             is_consumed(&old.object)
-                && old.object.spec.is_protected(defaults)
-                && topics
-                    .new
-                    .get(*id)
-                    .is_none_or(|new| is_consumed(&new.object) && !new.object.spec.lifts_protection())
+                && old.object.spec.is_protected(clusters.old_defaults(&old.object))
+                && topics.new.get(*id).is_none_or(keeps)
         });
         Self { queues: queues.map(|(_, item)| item).collect(), topics: kept.map(|(_, item)| item).collect() }
     }
@@ -86,9 +83,8 @@ impl<'a> Protected<'a> {
         before: &v1::TopicState,
         after: &v1::TopicState,
     ) -> Option<String> {
-        let is_on = |state: &v1::TopicState| state.config.get(TOPIC_KEY).is_some_and(|on| on == "true");
-        let own = (is_on(before) && is_on(after)).then(|| topic.origin.id.to_string());
-        own.or_else(|| self.reader_of(&topic.object))
+        let own = is_on(&before.config, TOPIC_KEY) && is_on(&after.config, TOPIC_KEY);
+        if own { Some(topic.origin.id.to_string()) } else { self.reader_of(&topic.object) }
     }
 
     /// What protects the messages of a queue that changes from `old` to `new`.
@@ -99,14 +95,17 @@ impl<'a> Protected<'a> {
     }
 }
 
-/// The effect of a change of which `message` says that it deletes records, and the text of its finding.
-pub(super) fn deletion(protector: Option<String>, message: String) -> (Effect, String) {
+/// Reports a change of which `message` says that it deletes records. A `protector` refuses it.
+pub(super) fn report<'a>(
+    origin: &Origin,
+    protector: Option<String>,
+    message: String,
+    findings: &'a mut Findings,
+) -> &'a mut Finding {
     let (Some(protector), StoppedBy::Protection) = (protector, Cause::Change.stopped_by()) else {
-        return (Effect::RecordsDeleted, message);
+        return findings.add(origin, Effect::RecordsDeleted, message);
     };
     let remedy = "set its deletionProtection to false to allow that";
-    (
-        Effect::Rejected,
-        format!("DeletionProtected: {message}, but {protector} has deletion protection; {remedy}"),
-    )
+    let message = format!("DeletionProtected: {message}, but {protector} has deletion protection; {remedy}");
+    findings.add(origin, Effect::Rejected, message)
 }

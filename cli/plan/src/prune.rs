@@ -15,13 +15,6 @@ use super::{
 /// The fields that name what an object declares, if that is not the object's own name.
 const NAME_FIELDS: [&str; 5] = ["topicName", "groupName", "exchangeName", "subject", "username"];
 
-/// A Kubernetes object whose deletion deletes volumes, with its name.
-#[derive(Clone, Debug)]
-pub(super) enum Storage {
-    Namespace(String),
-    Claim(String),
-}
-
 /// Where the cluster's objects differ from the new manifests.
 #[derive(Debug, Default)]
 pub(super) struct Pruning {
@@ -29,9 +22,8 @@ pub(super) struct Pruning {
     pub(super) deleted: BTreeMap<ObjectId, (Origin, String)>,
     /// The Tidemill objects that stay although their manifests are removed.
     pub(super) kept: BTreeSet<ObjectId>,
-    pub(super) storage: Vec<Storage>,
-    /// The Secrets and ServiceAccounts that are deleted.
-    pub(super) credentials: Vec<ObjectId>,
+    /// The objects of other kinds that are deleted.
+    pub(super) gone: BTreeSet<ObjectId>,
 }
 
 enum Fate {
@@ -60,18 +52,10 @@ fn by_id(tree: &Tree) -> ById<'_> {
 fn reinstalled(base: &Tree, tree: &Tree) -> BTreeMap<ObjectId, String> {
     let changed = tree.releases.iter().filter_map(|(id, release)| {
         let what = release.replaces(base.releases.get(id)?)?;
-        Some((
-            id.clone(),
-            format!(
-                "The {what} of {id} changes, so Flux uninstalls the release before it installs it again."
-            ),
-        ))
+        let how = "Flux uninstalls the release before it installs it again";
+        Some((id.clone(), format!("The {what} of {id} changes, so {how}.")))
     });
     changed.collect()
-}
-
-fn cluster_scoped(kind: &str, name: String) -> ObjectId {
-    ObjectId { kind: kind.to_owned(), namespace: String::new(), name }
 }
 
 /// Why an object is deleted at every sync.
@@ -101,7 +85,7 @@ fn protection(document: &Document, tool: Option<Tool>, is_cascade: bool) -> Opti
     let is = |wanted: Tool| tool.is_none_or(|tool| tool == wanted);
     let option = if is_cascade { "Delete=false" } else { "Prune=false" };
     let helm_keeps = document.annotation("helm.sh/resource-policy") == Some("keep");
-    if is(Tool::Flux) && (document.disables("prune") || document.disables("reconcile")) {
+    if is(Tool::Flux) && (document.sets("prune", "disabled") || document.sets("reconcile", "disabled")) {
         Some("Flux may not prune it".to_owned())
     } else if is(Tool::Argo) && has_sync_option(document, option) {
         Some(format!("it has Argo CD's sync option {option}"))
@@ -125,12 +109,12 @@ impl Sides<'_> {
             return None;
         }
         let definition = format!("{}s.{}", id.kind.to_ascii_lowercase(), tidemill_crd::GROUP);
-        if self.gone.contains(&cluster_scoped("CustomResourceDefinition", definition)) {
+        if self.gone.contains(&ObjectId::new("CustomResourceDefinition", "", &definition)) {
             return Some("Its CustomResourceDefinition is deleted.".to_owned());
         }
         // A Cluster's Namespace has a finding of its own.
         let is_gone =
-            id.kind != "Cluster" && self.gone.contains(&cluster_scoped("Namespace", id.namespace.clone()));
+            id.kind != "Cluster" && self.gone.contains(&ObjectId::new("Namespace", "", &id.namespace));
         is_gone.then(|| format!("Its Namespace {} is deleted.", id.namespace))
     }
 
@@ -219,67 +203,39 @@ impl Pruning {
                     |side: &Tree| side.opaque.get(&owner.to_string()).is_some_and(|it| it.hides_objects);
                 hides(tree) && !hides(base)
             });
-            let origin = || Origin { id: id.clone(), at: old.at.clone() };
             match fate {
                 // Its applier may still have it, and has a finding that says so.
                 Fate::Deleted(None) if is_out_of_sight => {
                     pruning.kept.insert(id);
                 }
                 Fate::Stays | Fate::Deleted(None) => {}
-                Fate::Deleted(Some(reason)) => drop(pruning.deleted.insert(id.clone(), (origin(), reason))),
+                Fate::Deleted(Some(reason)) => drop(pruning.deleted.insert(id, (old.origin(), reason))),
                 Fate::Kept(why) => {
                     let message = format!("it stays in the cluster without a manifest, because {why}");
-                    findings.add(&origin(), Effect::Retained, message);
+                    findings.add(&old.origin(), Effect::Retained, message);
                     pruning.kept.insert(id);
                 }
             }
         }
         // A new object that does not last takes nothing over.
-        for (id, new) in
-            tree.documents.iter().map(|new| (new.id(), new)).filter(|(id, _)| !sides.old.contains_key(id))
-        {
+        for new in tree.documents.iter().filter(|new| !sides.old.contains_key(&new.id())) {
             let too_late = match &new.applier {
                 _ if !names(new).any(|name| lost.contains(&name)) => None,
                 None => Some("No object of Flux or Argo CD among the manifests applies it."),
                 Some(owner) => sides.reinstalled.get(owner).map(String::as_str),
             };
             let reason = why_short_lived(new).or_else(|| why_left_out(new)).or(too_late);
-            if let Some(reason) = sides.why_collected(&id).or_else(|| reason.map(str::to_owned)) {
-                pruning.deleted.insert(id.clone(), (Origin { id, at: new.at.clone() }, reason));
+            if let Some(reason) = sides.why_collected(&new.id()).or_else(|| reason.map(str::to_owned)) {
+                pruning.deleted.insert(new.id(), (new.origin(), reason));
             }
         }
         for id in &sides.gone {
+            let Some(message) = unseen_loss(id, base) else { continue };
             let at = sides.old.get(id).map_or("", |old| &old.at);
-            pruning.add_gone(id, at, base, findings);
+            findings.add_for_file(at, Effect::UnknownDeletion, message);
         }
         report_opaque(base, tree, &sides, findings);
-        pruning
-    }
-
-    fn add_gone(&mut self, id: &ObjectId, at: &str, base: &Tree, findings: &mut Findings) {
-        let name = &id.name;
-        match id.kind.as_str() {
-            "PersistentVolumeClaim" => self.storage.push(Storage::Claim(name.clone())),
-            "Secret" | "ServiceAccount" => self.credentials.push(id.clone()),
-            "Namespace" => {
-                self.storage.push(Storage::Namespace(name.clone()));
-                if base.unbuilt() > 0
-                    || base.documents.iter().any(|document| points_to_unseen(document, name, base))
-                {
-                    let message = format!(
-                        "the Namespace {name} is deleted with its objects, which may include Tidemill objects that the plan cannot see"
-                    );
-                    findings.add_for_file(at, Effect::UnknownDeletion, message);
-                }
-            }
-            "CustomResourceDefinition" => {
-                let message = format!(
-                    "the CustomResourceDefinition {name} is deleted, which deletes every object of its kind in all namespaces"
-                );
-                findings.add_for_file(at, Effect::UnknownDeletion, message);
-            }
-            _ => {}
-        }
+        Self { gone: sides.gone, ..pruning }
     }
 
     /// Adds to the findings about each deleted object why it is deleted.
@@ -294,11 +250,22 @@ impl Pruning {
             }
         }
         for (_, (origin, reason)) in self.deleted.iter().filter(|(id, _)| !explained.contains(id)) {
-            findings
-                .add(origin, Effect::Advice, "the object does not stay in the cluster".to_owned())
-                .detail([reason.clone()]);
+            findings.add(origin, Effect::Advice, "the object does not stay in the cluster").detail([reason]);
         }
     }
+}
+
+/// Says how the deletion of an object can delete Tidemill objects that are not among the manifests.
+fn unseen_loss(ObjectId { kind, name, .. }: &ObjectId, base: &Tree) -> Option<String> {
+    let may_hide = || base.unbuilt() > 0 || base.documents.iter().any(|it| points_to_unseen(it, name, base));
+    let how = match kind.as_str() {
+        "Namespace" if may_hide() => {
+            " with its objects, which may include Tidemill objects that the plan cannot see"
+        }
+        "CustomResourceDefinition" => ", which deletes every object of its kind in all namespaces",
+        _ => return None,
+    };
+    Some(format!("the {kind} {name} is deleted{how}"))
 }
 
 /// Whether an object shows that a namespace may have Tidemill objects about which the plan says nothing.
@@ -330,11 +297,8 @@ fn report_opaque(base: &Tree, tree: &Tree, sides: &Sides<'_>, findings: &mut Fin
             (None, None) => "changes or is removed",
             _ => continue,
         };
-        findings.add_for_file(
-            &old.at,
-            Effect::UnknownDeletion,
-            unknown(new.filter(|new| new.hides_objects).unwrap_or(old), happens),
-        );
+        let shown = new.filter(|new| new.hides_objects).unwrap_or(old);
+        findings.add_for_file(&old.at, Effect::UnknownDeletion, unknown(shown, happens));
     }
     for (key, new) in tree.opaque.iter().filter(|(_, new)| !new.unbuilt.is_empty()) {
         if base.opaque.get(key).is_none_or(|old| !old.matters) {

@@ -20,14 +20,11 @@ use tidemill_types::{
 
 use super::{
     clusters::Clusters,
-    dead_letters::Routing,
     finding::{Effect, Findings},
-    objects::{Change, Item},
+    manifests::Manifests,
+    objects::{ClusterKey, Item},
     topics,
 };
-
-/// The namespace and name of a Cluster, and the name of a topic.
-type TopicKey<'a> = ((&'a str, &'a str), &'a str);
 
 /// What declares a topic.
 #[derive(Clone, Copy)]
@@ -37,10 +34,10 @@ enum Source<'a> {
 }
 
 /// The topics before or after the change. A removed one still counts, because its removal has a finding of its own.
-struct Declared<'a>(BTreeMap<TopicKey<'a>, Source<'a>>);
+struct Declared<'a>(BTreeMap<(ClusterKey<'a>, &'a str), Source<'a>>);
 
 impl<'a> Declared<'a> {
-    fn new(groups: &'a Change<ConsumerGroup>, topics: &'a Change<Topic>, is_after: bool) -> Self {
+    fn new(Manifests { groups, topics, .. }: &Manifests<'a>, is_after: bool) -> Self {
         let (mut all, sides) = (BTreeMap::new(), if is_after { 2 } else { 1 });
         for queue in [&groups.old, &groups.new].into_iter().take(sides).flat_map(|side| side.values()) {
             let queue = &queue.object;
@@ -57,8 +54,8 @@ impl<'a> Declared<'a> {
         Self(all)
     }
 
-    fn source(&self, cluster: (&'a str, &'a str), name: &str) -> Option<Source<'a>> {
-        let all: &BTreeMap<TopicKey<'_>, Source<'a>> = &self.0;
+    fn source(&self, cluster: ClusterKey<'_>, name: &str) -> Option<Source<'a>> {
+        let all: &BTreeMap<(ClusterKey<'_>, &str), Source<'a>> = &self.0;
         all.get(&(cluster, name)).copied()
     }
 
@@ -82,18 +79,12 @@ impl Source<'_> {
 }
 
 /// Reports the problems that the change gives a queue, and the effects of its `storage`.
-pub(super) fn plan(
-    groups: &Change<ConsumerGroup>,
-    topics: &Change<Topic>,
-    clusters: &Clusters,
-    findings: &mut Findings,
-) {
-    let [before, after] = [false, true].map(|is_after| Declared::new(groups, topics, is_after));
-    let old_queues: BTreeMap<TopicKey<'_>, &ConsumerGroup> = groups
-        .old
-        .values()
-        .map(|old| ((old.object.cluster_key(), old.object.group_name()), &old.object))
-        .collect();
+pub(super) fn plan(all: &Manifests<'_>, findings: &mut Findings) {
+    let Manifests { clusters, topics, groups, .. } = all;
+    let [before, after] = [false, true].map(|is_after| Declared::new(all, is_after));
+    let old_queues = groups.old.values().map(|old| &old.object);
+    let old_queues: BTreeMap<_, _> =
+        old_queues.map(|old| ((old.cluster_key(), old.group_name()), old)).collect();
     for new in groups.new.values().filter(|new| new.object.spec.mode != GroupMode::Stream) {
         let (cluster, name) = (new.object.cluster_key(), new.object.group_name());
         let old = old_queues.get(&(cluster, name)).copied();
@@ -169,32 +160,28 @@ fn report_storage(
 /// Reports the topic that is deleted together with the removed queue `old`.
 pub(super) fn report_deleted_storage(
     old: &Item<ConsumerGroup>,
-    routing: Routing<'_>,
-    clusters: &Clusters,
+    all: &Manifests<'_>,
     findings: &mut Findings,
 ) {
     let (queue, name) = (&old.object, old.object.group_name());
     if queue.spec.storage.is_none() {
         return;
     }
-    let mut topics = routing.topics.old.values().chain(routing.topics.new.values()).map(|item| &item.object);
-    let has_topic =
-        topics.any(|topic| topic.cluster_key() == queue.cluster_key() && topic.topic_name() == name);
-    let is_shared = routing.groups.new.iter().any(|(id, other)| {
-        let is_reader = |group: &ConsumerGroup| {
-            group.spec.mode != GroupMode::Stream
-                && group.cluster_key() == queue.cluster_key()
-                && group.spec.topics.iter().any(|topic| topic == name)
-        };
-        // A queue that the same change creates may come too late.
-        is_reader(&other.object) && routing.groups.old.get(id).is_some_and(|old| is_reader(&old.object))
-    });
-    if has_topic || is_shared {
+    let Manifests { clusters, topics, groups, .. } = all;
+    let is_own = |topic: &Topic| topic.cluster_key() == queue.cluster_key() && topic.topic_name() == name;
+    let is_reader = |Item { object: group, .. }: &Item<ConsumerGroup>| {
+        group.spec.mode != GroupMode::Stream
+            && group.cluster_key() == queue.cluster_key()
+            && group.spec.topics.iter().any(|topic| topic == name)
+    };
+    // A queue that the same change creates may come too late.
+    let is_shared =
+        groups.new.iter().any(|(id, new)| is_reader(new) && groups.old.get(id).is_some_and(is_reader));
+    if is_shared || topics.objects().any(is_own) {
         return;
     }
     // The default applies only to the topics that were created while it was set.
-    let defaults = clusters.before(queue).and_then(|cluster| cluster.spec.topic_defaults.as_ref());
-    let may_be_protected = new_storage_config(queue, defaults).contains_key(TOPIC_KEY);
+    let may_be_protected = new_storage_config(queue, clusters.old_defaults(queue)).contains_key(TOPIC_KEY);
     let condition = if may_be_protected { " unless it has deletion protection" } else { "" };
     let message = format!("topic {name} is deleted{condition}, and its records are purged after 3d");
     findings.add(&old.origin, Effect::TopicDeleted, message);

@@ -7,7 +7,7 @@ use tidemill_crd::{ConsumerGroup, Topic, group::GroupMode, plan::Declares};
 
 use super::{
     objects::{Change, Item},
-    topics::deleted_records,
+    topics::{deleted_records, is_on},
 };
 
 /// The namespace and name of a Cluster, and the name of a topic.
@@ -16,6 +16,10 @@ type TopicKey = (String, String, String);
 fn key(object: &impl Declares, topic: &str) -> TopicKey {
     let (namespace, cluster) = object.cluster_key();
     (namespace.to_owned(), cluster.to_owned(), topic.to_owned())
+}
+
+fn is_queue(item: &&Item<ConsumerGroup>) -> bool {
+    item.object.spec.mode != GroupMode::Stream
 }
 
 /// The topics that a group reads. A queue without any reads the one with its name.
@@ -53,14 +57,8 @@ impl<'a> Readers<'a> {
     }
 
     /// The queues of a topic, without those that the same change creates, which may come after the topic's update.
-    pub(super) fn existing_queues(
-        &self,
-        topic: &Topic,
-    ) -> impl Iterator<Item = &'a Item<ConsumerGroup>> + use<'a> {
-        let old = &self.groups.old;
-        self.of(topic).filter(move |item| {
-            item.object.spec.mode != GroupMode::Stream && old.contains_key(&item.origin.id)
-        })
+    pub(super) fn existing_queues(&self, topic: &Topic) -> impl Iterator<Item = &'a Item<ConsumerGroup>> {
+        self.of(topic).filter(|item| is_queue(item) && self.groups.old.contains_key(&item.origin.id))
     }
 
     /// Why brokers would refuse to give `topic` the state `after`. A test compares this with a real cluster.
@@ -72,7 +70,6 @@ impl<'a> Readers<'a> {
     ) -> Option<String> {
         let name = &after.name;
         let setting = |key: &str| after.config.get(key).map_or("", String::as_str);
-        let is_queue = |item: &&Item<ConsumerGroup>| item.object.spec.mode != GroupMode::Stream;
         let delivery = |item: &Item<ConsumerGroup>| item.object.spec.delivery.clone().unwrap_or_default();
         if setting("cleanup.policy").contains("compact") {
             let dead_lettering = self.dead_lettering.get(&key(topic, name)).cloned().unwrap_or_default();
@@ -87,9 +84,7 @@ impl<'a> Readers<'a> {
         }
         let before = before?;
         let grows = after.partitions > before.partitions;
-        let deletes_on_ack =
-            [before, after].iter().all(|t| t.config.get("delete.on.ack").is_some_and(|v| v == "true"));
-        let keeps_less = deletes_on_ack
+        let keeps_less = [before, after].iter().all(|topic| is_on(&topic.config, "delete.on.ack"))
             && before.config.get("cleanup.policy") == after.config.get("cleanup.policy")
             && deleted_records(before, after).iter().any(|deletion| match deletion.key {
                 // The default retention waits for the queues.

@@ -3,70 +3,53 @@
 use std::collections::BTreeSet;
 
 use tidemill_crd::{
-    ConsumerGroup, Exchange, Schema, Topic, User, group::GroupMode, plan::Declares, topic::SchemaValidation,
+    ConsumerGroup, Schema, Topic, User, group::GroupMode, plan::Declares, topic::SchemaValidation,
 };
 
 use super::{
     clusters::Clusters,
     finding::{Effect, Findings, ObjectId},
-    objects::Change,
-    prune::Storage,
+    manifests::Manifests,
+    objects::{Change, ClusterKey},
 };
-
-/// The namespace and name of a Cluster.
-type ClusterKey<'a> = (&'a str, &'a str);
 
 /// The names that either side declares. A removal has a finding of its own.
 fn declared<K: Declares>(change: &Change<K>) -> BTreeSet<(ClusterKey<'_>, String)> {
-    let objects = change.old.values().chain(change.new.values()).map(|item| &item.object);
-    objects.map(|object| (object.cluster_key(), object.declared_name().into_owned())).collect()
+    change.objects().map(|object| (object.cluster_key(), object.declared_name().into_owned())).collect()
 }
 
 /// Reports the removed Namespaces and claims that hold a Cluster's data.
-pub(super) fn to_storage(clusters: &Clusters, removed: &[Storage], findings: &mut Findings) {
+pub(super) fn to_storage(clusters: &Clusters, removed: &BTreeSet<ObjectId>, findings: &mut Findings) {
     for (id, cluster) in &clusters.0.old {
-        let claim = cluster.object.spec.backups.as_ref().and_then(|backups| backups.claim_name.as_ref());
-        for storage in removed {
-            let message = match storage {
-                Storage::Namespace(name)
-                    if *name == id.namespace && cluster.object.spec.backups.is_some() =>
-                {
-                    format!(
-                        "its Namespace {name} is removed; pruning that is refused because the Cluster has backups, unless the \
-                         Namespace has the annotation tidemill.dev/allow-deletion=true, and then deletes its volumes and backups"
-                    )
-                }
-                Storage::Namespace(name) if *name == id.namespace => {
-                    format!(
-                        "its Namespace {name} is removed; pruning that deletes the Cluster with its volumes"
-                    )
-                }
-                Storage::Claim(name) if Some(name) == claim => {
-                    format!("the PersistentVolumeClaim {name} is removed; pruning that deletes its backups")
-                }
-                Storage::Namespace(_) | Storage::Claim(_) => continue,
+        let backups = cluster.object.spec.backups.as_ref();
+        let claim = backups.and_then(|backups| backups.claim_name.as_ref());
+        for ObjectId { kind, name, .. } in removed {
+            let (owner, consequence) = match kind.as_str() {
+                "Namespace" if *name == id.namespace && backups.is_some() => (
+                    "its",
+                    "is refused because the Cluster has backups, unless the Namespace has the annotation \
+                     tidemill.dev/allow-deletion=true, and then deletes its volumes and backups",
+                ),
+                "Namespace" if *name == id.namespace => ("its", "deletes the Cluster with its volumes"),
+                "PersistentVolumeClaim" if Some(name) == claim => ("the", "deletes its backups"),
+                _ => continue,
             };
+            let message = format!("{owner} {kind} {name} is removed; pruning that {consequence}");
             findings.add(&cluster.origin, Effect::StorageRemoved, message);
         }
     }
 }
 
 /// Reports the removed ServiceAccounts and Secrets with which a user logs in.
-pub(super) fn to_credentials(users: &Change<User>, removed: &[ObjectId], findings: &mut Findings) {
+pub(super) fn to_credentials(users: &Change<User>, removed: &BTreeSet<ObjectId>, findings: &mut Findings) {
     for (id, new) in &users.new {
         let account = new.object.spec.service_account_name.as_ref().map(|name| ("ServiceAccount", name));
         let secret = new.object.password().map(|password| ("Secret", &password.secret_name));
         for (kind, name) in account.into_iter().chain(secret) {
-            let is_removed = |other: &ObjectId| {
-                other.kind == kind
-                    && other.name == *name
-                    && (other.namespace.is_empty() || other.namespace == id.namespace)
-            };
-            if removed.iter().any(is_removed) {
-                let message = format!(
-                    "the {kind} {name} is removed, with which user {} logs in",
-                    new.object.username()
-                );
+            let is_removed_in = |namespace: &str| removed.contains(&ObjectId::new(kind, namespace, name));
+            if is_removed_in(&id.namespace) || is_removed_in("") {
+                let user = new.object.username();
+                let message = format!("the {kind} {name} is removed, with which user {user} logs in");
                 // The last password stays in effect.
                 let effect = if kind == "Secret" { Effect::UnknownReference } else { Effect::AccessLost };
                 findings.add(&new.origin, effect, message);
@@ -76,11 +59,7 @@ pub(super) fn to_credentials(users: &Change<User>, removed: &[ObjectId], finding
 }
 
 /// Reports an undeclared exchange that becomes a queue's dead-letter exchange, if the manifests declare other exchanges.
-pub(super) fn to_exchanges(
-    groups: &Change<ConsumerGroup>,
-    exchanges: &Change<Exchange>,
-    findings: &mut Findings,
-) {
+pub(super) fn to_exchanges(Manifests { groups, exchanges, .. }: &Manifests<'_>, findings: &mut Findings) {
     let known = declared(exchanges);
     let exchange_of = |group: &ConsumerGroup| group.spec.delivery.as_ref()?.dead_letter_exchange.clone();
     for (id, new) in groups.new.iter().filter(|_| !known.is_empty()) {
@@ -100,8 +79,7 @@ pub(super) fn to_exchanges(
 /// Reports the undeclared topics that a stream group begins to read, if the manifests declare other topics of its Cluster.
 pub(super) fn to_topics(groups: &Change<ConsumerGroup>, topics: &Change<Topic>, findings: &mut Findings) {
     let mut known = declared(topics);
-    let queues = groups.old.values().chain(groups.new.values()).map(|item| &item.object);
-    let stored = queues.filter(|queue| queue.spec.storage.is_some());
+    let stored = groups.objects().filter(|queue| queue.spec.storage.is_some());
     known.extend(stored.map(|queue| (queue.cluster_key(), queue.group_name().to_owned())));
     let with_topics: BTreeSet<ClusterKey<'_>> = known.iter().map(|(cluster, _)| *cluster).collect();
     for (id, new) in groups.new.iter().filter(|(_, new)| new.object.spec.mode == GroupMode::Stream) {

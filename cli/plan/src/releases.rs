@@ -58,9 +58,11 @@ impl Package {
     /// The object that owns the package of a HelmRelease.
     pub(super) fn owner(release: &Document) -> ObjectId {
         let (id, reference) = (release.id(), &release.value["spec"]["chartRef"]);
-        let Some(name) = reference["name"].as_str() else { return id };
-        let namespace = reference["namespace"].as_str().map_or(id.namespace, str::to_owned);
-        ObjectId { kind: "HelmChart".to_owned(), namespace, name: name.to_owned() }
+        if reference["name"].is_string() {
+            ObjectId::referred("HelmChart", reference, &id.namespace)
+        } else {
+            id
+        }
     }
 
     /// Whether Flux keeps `earlier` although the files differ. By default, only a new name or version replaces a package.

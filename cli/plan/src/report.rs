@@ -64,22 +64,15 @@ pub(super) fn heading(finding: &Finding) -> &'static str {
     }
 }
 
-fn is_no_certain_loss(finding: &Finding) -> bool {
-    finding.level != Level::Destructive || finding.effect == Effect::UnknownDeletion
-}
-
-fn is_no_loss(finding: &Finding) -> bool {
-    finding.level != Level::Destructive
-        || matches!(finding.effect, Effect::ClusterOpened | Effect::ClusterExposed)
-}
-
 pub(super) fn verdict(findings: &Findings) -> &'static str {
+    let destructive = || findings.all.iter().filter(|finding| finding.level == Level::Destructive);
+    let are_all = |effects: &[Effect]| destructive().all(|finding| effects.contains(&finding.effect));
     match findings.worst() {
         Level::Refused => "The change is invalid or would be refused.",
-        Level::Destructive if findings.all.iter().all(is_no_loss) => {
+        Level::Destructive if are_all(&[Effect::ClusterOpened, Effect::ClusterExposed]) => {
             "The change can give full access to clients without credentials."
         }
-        Level::Destructive if findings.all.iter().all(is_no_certain_loss) => {
+        Level::Destructive if are_all(&[Effect::UnknownDeletion]) => {
             "The plan cannot rule out that the change destroys data or access."
         }
         Level::Destructive => "The change destroys data or access.",

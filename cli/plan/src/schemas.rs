@@ -49,12 +49,7 @@ impl Definitions {
                 Target::Object { name: object, .. } => json!([name, null, object]),
             };
             let references: Vec<Value> = entry.references.iter().map(reference).collect();
-            let id = ObjectId {
-                kind: "Schema".to_owned(),
-                namespace: manifest.namespace.clone(),
-                name: manifest.name.clone(),
-            };
-            positions.insert(id, digests.len());
+            positions.insert(ObjectId::new("Schema", &manifest.namespace, &manifest.name), digests.len());
             digests.push(digest::short(&json!([schema.spec.type_, entry.definition, references])));
         }
         Ok(Self { set, positions, digests })
@@ -102,29 +97,25 @@ fn apply(
     let is_changed = old.is_none_or(|old| before.digest(old) != after.digest(new));
     let definition = match after.parse(new) {
         Some(Ok(definition)) => definition,
-        // Only the error for a missing reference has help.
-        Some(Err(error)) if error.help.is_none() => {
-            findings.add(
-                &new.origin,
-                Effect::Rejected,
-                format!("InvalidSpec: spec.definition: {}", error.why),
-            );
+        Some(Err(CliError { why, help, .. })) => {
+            // Only the error for a missing reference has help.
+            if help.is_none() {
+                findings.add(&new.origin, Effect::Rejected, format!("InvalidSpec: spec.definition: {why}"));
+            } else if is_changed {
+                findings.add(
+                    &new.origin,
+                    Effect::NotChecked,
+                    format!("its definition is not checked: {why}"),
+                );
+            }
             return;
         }
-        Some(Err(error)) if is_changed => {
-            findings.add(
-                &new.origin,
-                Effect::NotChecked,
-                format!("its definition is not checked: {}", error.why),
-            );
-            return;
-        }
-        Some(Err(_)) | None => return,
+        None => return,
     };
     let Some(old) = old.filter(|_| is_changed) else { return };
     let Some(Ok(earlier)) = before.parse(old) else {
         let message = "its definition in the base cannot be parsed, so the two are not compared";
-        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+        findings.add(&new.origin, Effect::NotChecked, message);
         return;
     };
     let breaches = |level: SchemaCompatibility| -> Vec<String> {

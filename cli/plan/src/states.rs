@@ -16,7 +16,7 @@ use super::{
 };
 
 /// When a state arises, and how to avoid it.
-pub(super) type Explanation = [&'static str; 2];
+type Explanation = [&'static str; 2];
 
 const TOO_EARLY: Explanation = [
     "This happens if Flux or Argo CD applies the new files before its own object or its variables are updated.",

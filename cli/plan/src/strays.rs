@@ -15,11 +15,8 @@ pub(super) fn leave_out_mistakes(base: &mut Tree, new: &mut Tree, findings: &mut
     let valid_before = base.documents.iter().filter(|document| document.is_stray).map(Document::id).collect();
     let removed = remove_mistakes(new, &valid_before);
     for (at, why) in new.stray_errors.iter().chain(&removed) {
-        findings.add_for_file(
-            at,
-            Effect::Advice,
-            format!("it is in a hidden folder, and is left out: {why}"),
-        );
+        let message = format!("it is in a hidden folder, and is left out: {why}");
+        findings.add_for_file(at, Effect::Advice, message);
     }
 }
 

@@ -22,36 +22,30 @@ use tidemill_types::{
 
 use super::{
     adoption,
-    clusters::Clusters,
-    dead_letters::Routes,
-    finding::{Effect, Findings},
+    finding::{Effect, Finding, Findings, Origin},
+    manifests::Manifests,
     objects::Item,
-    outages,
-    protection::{self, Protected},
-    readers::Readers,
+    outages, protection,
     steps::{self, Step},
 };
 
-pub(super) fn plan(
-    routes: &Routes<'_>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
-    let readers = Readers::new(routes.routing.groups);
-    for step in steps::of(routes.routing.topics, "topic", clusters, findings) {
+pub(super) fn plan(all: &Manifests<'_>, findings: &mut Findings) {
+    for step in steps::of(all.topics, "topic", all.clusters, findings) {
         match step {
-            Step::Apply { old, new } => apply(old, new, &readers, clusters, protected, findings),
-            Step::Remove(old) => remove(old, routes, &readers, clusters, protected, findings),
+            Step::Apply { old, new } => apply(old, new, all, findings),
+            Step::Remove(old) => remove(old, all, findings),
         }
     }
 }
 
+/// The default retention that a Cluster gives its brokers, in ms.
+pub(super) fn given_retention_ms(cluster: Option<&Cluster>) -> Option<u64> {
+    Unit::Millis.parse(cluster?.spec.config.get("broker.retention-ms")?).ok()
+}
+
 /// How long the brokers of a Cluster keep the records of a topic that has no retention of its own.
 pub(super) fn default_retention_ms(cluster: Option<&Cluster>) -> u128 {
-    let given = cluster.and_then(|cluster| cluster.spec.config.get("broker.retention-ms"));
-    let given = given.and_then(|text| Unit::Millis.parse(text).ok());
-    given.map_or(tidemill_runtime::defaults::RETENTION.as_millis(), u128::from)
+    given_retention_ms(cluster).map_or(tidemill_runtime::defaults::RETENTION.as_millis(), u128::from)
 }
 
 /// Runs the operator's planner against the topic `stored`.
@@ -89,11 +83,8 @@ pub(super) fn is_on(settings: &HashMap<String, String>, key: &str) -> bool {
 }
 
 fn claimed() -> v1::TopicState {
-    let claim = steps::claim();
-    v1::TopicState {
-        claim: Some(v1::TopicClaim { uid: claim.uid, owner: claim.owner }),
-        ..Default::default()
-    }
+    let Claim { uid, owner } = steps::claim();
+    v1::TopicState { claim: Some(v1::TopicClaim { uid, owner }), ..Default::default() }
 }
 
 /// The topic that exists once the object is applied. `None` if the object is invalid.
@@ -126,14 +117,8 @@ fn applied_with(
     })
 }
 
-fn apply(
-    old: Option<&Item<Topic>>,
-    new: &Item<Topic>,
-    readers: &Readers<'_>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
+fn apply(old: Option<&Item<Topic>>, new: &Item<Topic>, all: &Manifests<'_>, findings: &mut Findings) {
+    let Manifests { clusters, readers, protected, .. } = all;
     let cluster = clusters.after(&new.object);
     let before = old.and_then(|old| applied(&old.object, clusters.before(&old.object)));
     let plan = run(&new.object, cluster, clusters.gate(new, &new.object.needs()), before.as_ref(), false);
@@ -157,16 +142,14 @@ fn apply(
         return;
     }
     if before.as_ref() != Some(&after) {
-        for warning in plan.warnings {
-            findings.add(&new.origin, Effect::Advice, warning);
-        }
+        findings.add_each(&new.origin, Effect::Advice, plan.warnings);
     }
     outages::of_topic(new, before.as_ref(), &after, clusters, findings);
     adoption::of_topic(old, new, &after, findings);
     let Some(old) = old else { return };
     let Some(before) = before else {
         let message = "it is invalid in the base, so the change may delete records";
-        findings.add(&new.origin, Effect::UnknownDeletion, message.to_owned()).is_guess = true;
+        findings.add(&new.origin, Effect::UnknownDeletion, message).is_guess = true;
         return;
     };
     let settings = differences(&before.config, &after.config);
@@ -176,9 +159,8 @@ fn apply(
         add_waiting_messages(&mut deleting, &stored(&after));
     }
     if !deleting.is_empty() {
-        let (effect, message) =
-            protection::deletion(protected.of_topic(new, &before, &after), sentence(&deleting));
-        findings.add(&new.origin, effect, message).detail(settings);
+        let protector = protected.of_topic(new, &before, &after);
+        protection::report(&new.origin, protector, sentence(&deleting), findings).detail(settings);
     } else if old.spec == new.spec && !settings.is_empty() {
         let message = format!("the Cluster's defaults change topic {}", after.name);
         findings.add(&new.origin, Effect::Updated, message).detail(settings);
@@ -187,10 +169,11 @@ fn apply(
     if deleting.is_empty() && depends_on_unknown_default([old, new], knows_defaults) {
         let message = "its Cluster is not among the manifests, so the change may lower its retention from or to a \
                        default that is not known";
-        findings.add(&new.origin, Effect::UnknownDeletion, message.to_owned()).is_guess = true;
+        findings.add(&new.origin, Effect::UnknownDeletion, message).is_guess = true;
     }
     if after.partitions > before.partitions {
-        report_moved_keys(new, &before, &after, readers, findings);
+        let finding = report_moved_keys(&new.origin, [&before, &after], findings);
+        finding.detail(readers.of(&new.object).map(|group| format!("{} reads it.", group.origin.id)));
     }
     super::exchanges::report_bindings(old, new, Topic::desired_bindings, findings);
 }
@@ -254,13 +237,11 @@ fn moved_percent(before: u32, after: u32) -> u32 {
     100 - 100 * gcd(after, before) / after
 }
 
-fn report_moved_keys(
-    new: &Item<Topic>,
-    before: &v1::TopicState,
-    after: &v1::TopicState,
-    readers: &Readers<'_>,
-    findings: &mut Findings,
-) {
+fn report_moved_keys<'a>(
+    origin: &Origin,
+    [before, after]: [&v1::TopicState; 2],
+    findings: &'a mut Findings,
+) -> &'a mut Finding {
     let message = format!(
         "topic {} grows from {} to {} partitions, which cannot be undone; about {}% of its keys move to \
          another partition: {}",
@@ -270,22 +251,16 @@ fn report_moved_keys(
         moved_percent(before.partitions, after.partitions),
         order_of_moved_keys(&stored(after), after.partitions)
     );
-    let finding = findings.add(&new.origin, Effect::KeysMove, message);
+    let finding = findings.add(origin, Effect::KeysMove, message);
     if [before, after].into_iter().any(|topic| stored(topic).cleanup.policy.compacts()) {
         let refusal = "It is compacted, so the change is refused if it has records. Then fill a new topic with `tidemill copy`.";
-        finding.detail([refusal.to_owned()]);
+        finding.detail([refusal]);
     }
-    finding.detail(readers.of(&new.object).map(|group| format!("{} reads it.", group.origin.id)));
+    finding
 }
 
-fn remove(
-    old: &Item<Topic>,
-    routes: &Routes<'_>,
-    readers: &Readers<'_>,
-    clusters: &Clusters,
-    protected: &Protected<'_>,
-    findings: &mut Findings,
-) {
+fn remove(old: &Item<Topic>, all: &Manifests<'_>, findings: &mut Findings) {
+    let Manifests { clusters, readers, protected, .. } = all;
     let name = old.object.topic_name();
     if let Some(queue) = protected.reader_of(&old.object) {
         let message =
@@ -304,13 +279,13 @@ fn remove(
     // Without `deleteOnAck`, nothing holds the deletion back until the queue's new spec is applied.
     let is_own = applied(&old.object, cluster).is_some_and(|t| is_on(&t.config, DELETE_ON_ACK));
     let heir = readers.of(&old.object).find(|queue| {
-        let before = routes.routing.groups.old.get(&queue.origin.id);
+        let before = all.groups.old.get(&queue.origin.id);
         has_storage(queue)
             && queue.origin.id.namespace == old.origin.id.namespace
             && before.is_some_and(|before| is_own || has_storage(before))
     });
     let keeper = heir.map(|queue| format!("it is the storage of {}", queue.origin.id));
-    if let Some(why) = keeper.or_else(|| routes.keeps_topic(&old.object, protected)) {
+    if let Some(why) = keeper.or_else(|| all.keeps_topic(&old.object)) {
         findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, because {why}"));
         return;
     }

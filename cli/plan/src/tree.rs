@@ -7,7 +7,7 @@ use tidemill_cli_admin::manifest::{documents, kind::Kind};
 
 use super::{
     builds::{Target, Unbuilt},
-    finding::ObjectId,
+    finding::{ObjectId, Origin},
     network,
     releases::Release,
     variables::Variables,
@@ -16,21 +16,13 @@ use super::{
 /// An `apiVersion` with this in it is ours, or a misspelling that must not be skipped.
 const GROUP_STEM: &str = "tidemil";
 /// The groups and kinds of other projects that can delete Tidemill's objects, or give them values or credentials.
-const RELATED: [(&str, &str); 14] = [
-    ("v1", "Namespace"),
-    ("v1", "PersistentVolumeClaim"),
-    ("v1", "ConfigMap"),
-    ("v1", "Secret"),
-    ("v1", "ServiceAccount"),
+const RELATED: [(&str, &str); 6] = [
+    ("v1", "Namespace PersistentVolumeClaim ConfigMap Secret ServiceAccount"),
     ("apiextensions.k8s.io", "CustomResourceDefinition"),
     ("kustomize.toolkit.fluxcd.io", "Kustomization"),
     ("helm.toolkit.fluxcd.io", "HelmRelease"),
-    ("source.toolkit.fluxcd.io", "GitRepository"),
-    ("source.toolkit.fluxcd.io", "OCIRepository"),
-    ("source.toolkit.fluxcd.io", "Bucket"),
-    ("source.toolkit.fluxcd.io", "HelmChart"),
-    ("argoproj.io", "Application"),
-    ("argoproj.io", "ApplicationSet"),
+    ("source.toolkit.fluxcd.io", "GitRepository OCIRepository Bucket HelmChart"),
+    ("argoproj.io", "Application ApplicationSet"),
 ];
 /// A file with one of these may have an object that deletes others.
 const SIGNS_OF_PRUNING: [&str; 4] =
@@ -60,25 +52,27 @@ pub(super) struct Document {
 
 impl Document {
     pub(super) fn id(&self) -> ObjectId {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let metadata = &self.value["metadata"];
-        let namespace = if self.is_namespaced() { text(&metadata["namespace"]) } else { String::new() };
-        ObjectId { kind: text(&self.value["kind"]), namespace, name: text(&metadata["name"]) }
+        let (kind, metadata) = (self.value["kind"].as_str().unwrap_or_default(), &self.value["metadata"]);
+        let mut id = ObjectId::referred(kind, metadata, "");
+        if matches!(kind, "Namespace" | "CustomResourceDefinition") {
+            id.namespace.clear();
+        }
+        id
     }
 
-    fn is_namespaced(&self) -> bool {
-        !matches!(self.value["kind"].as_str(), Some("Namespace" | "CustomResourceDefinition"))
+    pub(super) fn origin(&self) -> Origin {
+        Origin { id: self.id(), at: self.at.clone() }
     }
 
     pub(super) fn annotation(&self, key: &str) -> Option<&str> {
         self.value["metadata"]["annotations"][key].as_str()
     }
 
-    /// Whether an annotation or a label turns off a feature of Flux, such as `prune`.
-    pub(super) fn disables(&self, feature: &str) -> bool {
+    /// Whether an annotation or a label puts a feature of Flux, such as `prune`, into a state, such as `disabled`.
+    pub(super) fn sets(&self, feature: &str, state: &str) -> bool {
         let key = format!("kustomize.toolkit.fluxcd.io/{feature}");
         let values = ["annotations", "labels"].map(|field| self.value["metadata"][field][&key].as_str());
-        values.into_iter().flatten().any(|value| value.eq_ignore_ascii_case("disabled"))
+        values.into_iter().flatten().any(|value| value.eq_ignore_ascii_case(state))
     }
 
     /// Whether kustomize leaves it out of its output.
@@ -256,11 +250,15 @@ fn is_ours(value: &Value) -> bool {
 }
 
 fn is_related(value: &Value) -> bool {
-    let group = value["apiVersion"].as_str().and_then(|version| version.split('/').next());
     let is_foreign_definition = value["kind"] == "CustomResourceDefinition"
         && !value["metadata"]["name"].as_str().is_some_and(|name| name.ends_with(tidemill_crd::GROUP));
-    !is_foreign_definition
-        && RELATED.iter().any(|(known, kind)| group == Some(*known) && value["kind"] == *kind)
+    !is_foreign_definition && is_among(value, &RELATED)
+}
+
+/// Whether an object is of one of these groups, and of a kind that is listed for it.
+pub(super) fn is_among(value: &Value, known: &[(&str, &str)]) -> bool {
+    let [version, kind] = ["apiVersion", "kind"].map(|field| value[field].as_str().unwrap_or_default());
+    known.iter().any(|(group, kinds)| version.split('/').next() == Some(*group) && lists(kinds, kind))
 }
 
 pub(super) fn mentions_our_api(text: &str) -> bool {
@@ -284,4 +282,13 @@ pub(super) fn lists(names: &str, name: &str) -> bool {
 /// The items of a value that should be a list.
 pub(super) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The strings in a value, at any depth.
+pub(super) fn strings(value: &mut Value) -> Vec<&mut Value> {
+    match value {
+        Value::Object(map) => map.values_mut().flat_map(strings).collect(),
+        Value::Array(list) => list.iter_mut().flat_map(strings).collect(),
+        _ => Vec::from_iter(value.is_string().then_some(value)),
+    }
 }

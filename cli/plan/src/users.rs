@@ -84,9 +84,7 @@ fn apply(
     }
     let had = before.as_ref().map(|before| before.grants.as_slice()).unwrap_or_default();
     if had != after.grants.as_slice() {
-        for problem in grant_problems(&after.grants) {
-            findings.add(&new.origin, Effect::Advice, problem);
-        }
+        findings.add_each(&new.origin, Effect::Advice, grant_problems(&after.grants));
     }
     let kept = after.grants.iter().chain(shared.iter().filter(|grant| !grant.is_denial()));
     let mut lost = lost_grants(had, &kept.cloned().collect::<Vec<_>>());

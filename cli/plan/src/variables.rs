@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidemill_cli_admin::manifest::{documents, read};
 use tidemill_cli_common::error::CliError;
 
-use super::tree::Document;
+use super::tree::{Document, strings};
 
 /// Bytes of a string after its substitutions. An API server stores no larger object.
 const MAX_BYTES: usize = 2 << 20;
@@ -112,45 +112,42 @@ pub(super) struct Substitution<'a> {
 impl Substitution<'_> {
     /// Substitutes what it can, and returns whether the object has variables.
     pub(super) fn apply(&self, document: &mut Document) -> bool {
-        if !has_variable(&document.value) || document.disables("substitute") {
+        let has_variable = |text: &mut Value| text.as_str().is_some_and(|text| text.contains("${"));
+        if !strings(&mut document.value).into_iter().any(has_variable)
+            || document.sets("substitute", "disabled")
+        {
             return false;
         }
         let Some(fields) = document.value.as_object_mut() else { return false };
         for (field, inner) in fields {
             for (key, value) in inner.as_object_mut().into_iter().flatten() {
-                let mut unresolved = None;
-                self.value(value, &mut unresolved);
                 // These may have such text for other reasons, and are compared as they are.
                 let is_free_text = matches!(
                     (field.as_str(), key.as_str()),
                     ("metadata", "annotations") | ("spec", "definition")
                 );
-                if !is_free_text && unresolved.is_some() {
-                    document.unresolved = unresolved;
+                for text in strings(value) {
+                    if let Err(expression) = self.value(text)
+                        && !is_free_text
+                    {
+                        document.unresolved = Some(expression);
+                    }
                 }
             }
         }
         true
     }
 
-    fn value(&self, value: &mut Value, unresolved: &mut Option<String>) {
-        match value {
-            Value::Object(map) => map.values_mut().for_each(|value| self.value(value, unresolved)),
-            Value::Array(list) => list.iter_mut().for_each(|value| self.value(value, unresolved)),
-            Value::String(text) if text.contains("${") => match self.text(text, 0) {
-                // Flux substitutes in YAML without needless quotes, so the result can have another type.
-                Ok(result) if is_written_plainly(text) => {
-                    *value =
-                        serde_saphyr::from_str::<Value>(&result).unwrap_or_else(|_| result.as_str().into());
-                }
-                Ok(result) => *text = result,
-                Err(expression) => *unresolved = Some(expression),
-            },
-            _ => {}
-        }
+    /// The error is the expression that cannot be evaluated.
+    fn value(&self, value: &mut Value) -> Result<(), String> {
+        let Some(text) = value.as_str().filter(|text| text.contains("${")) else { return Ok(()) };
+        let result = self.text(text, 0)?;
+        // Flux substitutes in YAML without needless quotes, so the result can have another type.
+        let parsed = is_written_plainly(text).then(|| serde_saphyr::from_str::<Value>(&result).ok());
+        *value = parsed.flatten().unwrap_or_else(|| result.into());
+        Ok(())
     }
 
-    /// The error is the expression that cannot be evaluated.
     fn text(&self, text: &str, depth: usize) -> Result<String, String> {
         let (mut result, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once("${") {
@@ -200,15 +197,6 @@ impl Substitution<'_> {
             ",," => Some(value.to_lowercase()),
             _ => None,
         }
-    }
-}
-
-fn has_variable(value: &Value) -> bool {
-    match value {
-        Value::Object(map) => map.values().any(has_variable),
-        Value::Array(list) => list.iter().any(has_variable),
-        Value::String(text) => text.contains("${"),
-        _ => false,
     }
 }
 

@@ -89,6 +89,7 @@ impl Listing {
 }
 
 /// The state of reading one side. It keeps what it has parsed, so a side with standard input can be read again.
+#[derive(Default)]
 pub(super) struct Walk {
     is_base: bool,
     /// Whether a mistake is noted in `extra`, and does not end the plan.
@@ -158,16 +159,8 @@ pub(super) fn optional_text(path: &Path) -> Result<String, CliError> {
 
 impl Walk {
     pub(super) fn new(side: Side<'_>) -> Self {
-        Self {
-            is_base: side.is_base,
-            other: real_paths(side.other),
-            extra: Tree::default(),
-            is_tolerant: side.is_base,
-            parsed: BTreeMap::new(),
-            ignore_files: BTreeMap::new(),
-            paths: 0,
-            bytes: 0,
-        }
+        let Side { is_base, other, .. } = side;
+        Self { is_base, is_tolerant: is_base, other: real_paths(other), ..Self::default() }
     }
 
     /// Prepares to read the side from its start.

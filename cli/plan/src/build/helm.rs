@@ -35,7 +35,7 @@ impl Chart {
         chart.add(path, path, 0);
         // A schema can refer to URLs, which Helm fetches. Only recent versions have the flag that archives need.
         chart.inputs.files.retain(|path, _| !path.ends_with("values.schema.json"));
-        if chart.inputs.paths().any(|path| is_archive(path)) {
+        if chart.inputs.files.keys().any(|path| is_archive(path)) {
             chart.flags.push("--skip-schema-validation".to_owned());
         }
         // Without a cluster, these functions return nothing, so the output would not be the real one.
@@ -74,7 +74,7 @@ impl Chart {
             let name = dependency["name"].as_str().unwrap_or_default();
             let charts = place.join("charts");
             let is_included =
-                self.inputs.paths().filter_map(|path| path.strip_prefix(&charts).ok()).any(|path| {
+                self.inputs.files.keys().filter_map(|path| path.strip_prefix(&charts).ok()).any(|path| {
                     path.starts_with(name) || (is_archive(path) && path.to_string_lossy().starts_with(name))
                 });
             if is_included {

@@ -12,10 +12,7 @@ use serde_json::Value;
 use tidemill_types::text::decode;
 
 use super::Layout;
-use crate::{
-    paths,
-    tree::{lists, mentions_our_api},
-};
+use crate::{paths, tree::lists};
 
 /// Files and folders of one build.
 const MAX_PATHS: usize = 50_000;
@@ -161,21 +158,13 @@ impl Inputs {
         Layout { files: files.collect(), folder: paths::relative(top, &self.folder) }
     }
 
-    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
-        self.files.keys()
-    }
-
     /// The files that are text.
     pub(super) fn texts(&self) -> impl Iterator<Item = (&PathBuf, String)> {
         self.files.iter().filter_map(|(path, content)| Some((path, decode(content).ok()?)))
     }
 
-    pub(crate) fn mentions(&self, sign: &str) -> bool {
-        self.texts().any(|(_, text)| text.contains(sign))
-    }
-
-    pub(crate) fn mention_our_api(&self) -> bool {
-        self.texts().any(|(_, text)| mentions_our_api(&text))
+    pub(crate) fn any_text(&self, holds: impl Fn(&str) -> bool) -> bool {
+        self.texts().any(|(_, text)| holds(&text))
     }
 
     /// The texts of the repository that `before` lacks or has with other content, each by its path from the built folder.

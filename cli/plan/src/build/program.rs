@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Of standard output, and of standard error.
 const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
-/// The name, the subcommand and the arguments for the version, as in [`Command`].
+/// The name, the subcommand, and the arguments with which it prints its version without a cluster.
 type Choice = (&'static str, &'static str, &'static [&'static str]);
 
 #[derive(Clone, Copy, Debug)]
@@ -37,10 +37,7 @@ pub(crate) struct Programs {
 pub(super) struct Command<'a> {
     limits: &'a Programs,
     path: PathBuf,
-    name: &'static str,
-    subcommand: &'static str,
-    /// The arguments with which it prints its version without a cluster.
-    version: &'static [&'static str],
+    choice: Choice,
 }
 
 impl Programs {
@@ -65,9 +62,9 @@ impl Programs {
         let is_executable = |path: &PathBuf| {
             path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
         };
-        let found = choices.iter().find_map(|&(name, subcommand, version)| {
-            let path = self.folders.iter().map(|folder| folder.join(name)).find(is_executable)?;
-            Some(Command { limits: self, path, name, subcommand, version })
+        let found = choices.iter().find_map(|&choice| {
+            let path = self.folders.iter().map(|folder| folder.join(choice.0)).find(is_executable)?;
+            Some(Command { limits: self, path, choice })
         });
         found.ok_or_else(|| Failure::Impossible(missing.to_owned()))
     }
@@ -76,13 +73,13 @@ impl Programs {
 impl Command<'_> {
     /// Returns the standard output of a build in `folder`.
     pub(super) fn run(&self, arguments: &[String], folder: &Path, home: &Path) -> Result<String, Failure> {
-        let name = self.name;
+        let (name, subcommand, version) = self.choice;
         let arguments: Vec<&str> =
-            [self.subcommand].into_iter().chain(arguments.iter().map(String::as_str)).collect();
+            [subcommand].into_iter().chain(arguments.iter().map(String::as_str)).collect();
         match self.output(&arguments, folder, home) {
             Ok(Ok(text)) => Ok(text),
             // A wrapper that needs its environment fails whatever the manifests are.
-            Ok(Err(message)) if !matches!(self.output(self.version, folder, home), Ok(Ok(_))) => {
+            Ok(Err(message)) if !matches!(self.output(version, folder, home), Ok(Ok(_))) => {
                 Err(Failure::Impossible(format!("{name} does not run in an empty environment: {message}")))
             }
             Ok(Err(message)) => Err(Failure::Rejected(format!("{name}: {message}"))),

@@ -5,7 +5,7 @@ use tidemill_runtime::defaults::OFFSETS_RETENTION;
 use tidemill_types::Replication;
 
 use super::{
-    Declared::{Harmless, Immutable, Rule, When},
+    Declared::{self, Harmless, Immutable, Rule, When},
     Row,
     edit::{UNLIMITED, had_value, has_value, loses_addresses, loses_item},
 };
@@ -22,6 +22,7 @@ const REPLACE_AFTER_MS: u64 = 5 * 60_000;
 const NO_BUCKET: &str = "offloaded records cannot be read unless brokers still reach the bucket";
 const FEWER_REPLICAS: &str = "new records of the Topics without their own replication survive fewer failures";
 const NO_SOURCE: &str = "the mirrors of this source stop unless brokers still reach it";
+const CHANGED_LOGIN: Declared = When(|_| true, MirrorStopped, NO_SOURCE);
 
 #[rustfmt::skip]
 pub(super) static ROWS: &[Row] = &[
@@ -132,14 +133,14 @@ pub(super) static ROWS: &[Row] = &[
     ("spec.mirrorSources[].sasl",
      "allowPlaintext aws.region aws.roleArn extensions mechanism oauth.audience oauth.ca.key oauth.ca.name \
       oauth.clientId oauth.scope oauth.tokenUrl secretRef.name username",
-     When(|_| true, MirrorStopped, NO_SOURCE)),
+     CHANGED_LOGIN),
     ("spec.mirrorSources[].tls spec.mirrorSources[].schemaRegistry.tls",
      "ca.key ca.name caSecretRef.key caSecretRef.name certificateSecretRef.name",
-     When(|_| true, MirrorStopped, NO_SOURCE)),
+     CHANGED_LOGIN),
     ("spec.mirrorSources[]",
      "tls.pinned.key tls.pinned.name tls.serverName schemaRegistry.allowPlaintext schemaRegistry.url \
       schemaRegistry.basic.secretRef.name schemaRegistry.basic.username schemaRegistry.bearer.secretRef.name",
-     When(|_| true, MirrorStopped, NO_SOURCE)),
+     CHANGED_LOGIN),
     // Virtual hosts
     ("spec.virtualHosts[]", "description tags", Harmless),
     ("spec.virtualHosts[]", "name", Rule(RecordsDeleted)),

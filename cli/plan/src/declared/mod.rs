@@ -77,7 +77,7 @@ pub(super) fn report(origin: &Origin, old: &Value, new: &Value, findings: &mut F
         walk.visit(&path, &path, Edit { old, new, has_section: !old.is_null() && !new.is_null() });
     }
     for (effect, message, lines) in walk.found {
-        findings.add(origin, effect, message.to_owned()).detail(lines);
+        findings.add(origin, effect, message).detail(lines);
     }
 }
 

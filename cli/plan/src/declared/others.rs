@@ -45,7 +45,6 @@ pub(super) static GROUP: &[Row] = &[
     ("spec", "assignment.strategy consumption limits.maxLag startAt", Harmless),
 ];
 
-#[rustfmt::skip]
 pub(super) static EXCHANGE: &[Row] = &[
     CLUSTER_REF,
     PAUSED,
@@ -53,26 +52,49 @@ pub(super) static EXCHANGE: &[Row] = &[
     DELETION_POLICY,
     ("spec", "exchangeName type", Immutable),
     ("spec", "adoption", Rule(Advice)),
-    ("spec", "alternate",
-     When(had_value, BindingsRemoved, "messages that match no binding no longer reach the old alternate exchange")),
-    ("spec", "internal", When(|e| e.new == true, ClientsStop, "clients can no longer publish to the exchange")),
-    ("spec", "onRefusal",
-     When(|e| e.new == "Skip", Advice, "a destination that refuses a message misses it, and the publisher gets no error")),
-    ("spec", "hashHeader",
-     When(|_| true, KeysMove, "messages are hashed by another value, so they move to other destinations")),
+    (
+        "spec",
+        "alternate",
+        When(
+            had_value,
+            BindingsRemoved,
+            "messages that match no binding no longer reach the old alternate exchange",
+        ),
+    ),
+    (
+        "spec",
+        "internal",
+        When(|e| e.new == true, ClientsStop, "clients can no longer publish to the exchange"),
+    ),
+    (
+        "spec",
+        "onRefusal",
+        When(
+            |e| e.new == "Skip",
+            Advice,
+            "a destination that refuses a message misses it, and the publisher gets no error",
+        ),
+    ),
+    (
+        "spec",
+        "hashHeader",
+        When(|_| true, KeysMove, "messages are hashed by another value, so they move to other destinations"),
+    ),
     ("spec", "delayHeader", When(had_value, Advice, "messages with the old header are no longer delayed")),
 ];
 
 const NOT_COPIED: &str = "what the mirror no longer selects is not copied any more";
 
-#[rustfmt::skip]
 pub(super) static MIRROR: &[Row] = &[
     CLUSTER_REF,
     PAUSED,
     ("spec", "adoption", Rule(Advice)),
     ("spec", "bytesPerSecond maxLag", Harmless),
-    ("spec", "source",
-     When(|_| true, MirrorStopped, "copying stops unless the new source is the same cluster")),
+    (
+        "spec",
+        "source",
+        When(|_| true, MirrorStopped, "copying stops unless the new source is the same cluster"),
+    ),
     ("spec.topics spec.groups", "include", When(includes_less, MirrorStopped, NOT_COPIED)),
     ("spec.topics spec.groups", "exclude", When(excludes_more, MirrorStopped, NOT_COPIED)),
     ("spec.promote", "mode topics", Rule(TopicsPromoted)),
@@ -90,18 +112,30 @@ pub(super) static SCHEMA: &[Row] = &[
     ("spec.references[]", "name schemaRef subject version", Rule(SchemaIncompatible)),
 ];
 
-#[rustfmt::skip]
 pub(super) static USER: &[Row] = &[
     CLUSTER_REF,
     ("spec", "username", Immutable),
     ("spec.commonMetadata", "annotations labels", Harmless),
-    ("spec",
-     "certificateCommonName certificateSubject grants oidc.issuer oidc.subject oidcGroup.group oidcGroup.issuer \
-      password.key password.secretName secretName serviceAccountName", Rule(AccessLost)),
-    ("spec", "keepPreviousCredential",
-     When(|e| e.is_shorter(0), Advice, "pods get less time to load a credential that is replaced")),
-    ("spec.quotas", "bytesInPerSecond bytesOutPerSecond connections requestsPerSecond",
-     When(|e| e.is_lower(UNLIMITED), ClientsStop, "its clients are slowed down or refused at the lower quota")),
+    (
+        "spec",
+        "certificateCommonName certificateSubject grants oidc.issuer oidc.subject oidcGroup.group oidcGroup.issuer \
+      password.key password.secretName secretName serviceAccountName",
+        Rule(AccessLost),
+    ),
+    (
+        "spec",
+        "keepPreviousCredential",
+        When(|e| e.is_shorter(0), Advice, "pods get less time to load a credential that is replaced"),
+    ),
+    (
+        "spec.quotas",
+        "bytesInPerSecond bytesOutPerSecond connections requestsPerSecond",
+        When(
+            |e| e.is_lower(UNLIMITED),
+            ClientsStop,
+            "its clients are slowed down or refused at the lower quota",
+        ),
+    ),
 ];
 
 /// Whether the names and prefixes in `wide` select all that those in `narrow` select. An absent list stands for `default`.

@@ -124,7 +124,7 @@ impl Follower<'_> {
             let document = self.with_chart(document);
             let Some(applier) = Applier::of(&document) else { continue };
             for source in applier.sources() {
-                let Some(folder) = self.folder(applier, &source) else { continue };
+                let Some(folder) = self.folder(&source) else { continue };
                 inner.extend(self.listing(&source, &folder)?.paths().filter(|file| **file != *own).cloned());
             }
         }
@@ -153,25 +153,25 @@ impl Follower<'_> {
     }
 
     /// `None` if the source is not in this repository.
-    fn folder(&self, applier: Applier<'_>, source: &Source<'_>) -> Option<PathBuf> {
+    fn folder(&self, source: &Source<'_>) -> Option<PathBuf> {
         let path = Path::new(source.path?.trim_start_matches('/'));
         let is_inside =
             path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
         // Every repository has a root, so that path does not show which one is meant.
         let is_root = path.components().all(|part| part == Component::CurDir);
-        if !is_inside || (is_root && applier.source_ref()["name"] != OWN_REPOSITORY) {
+        if !is_inside || (is_root && source.applier.source_ref()["name"] != OWN_REPOSITORY) {
             return None;
         }
         let mut folders = self.roots.iter().map(|root| root.join(path).components().collect::<PathBuf>());
-        folders.find(|folder| folder.is_dir() || (applier.tool == Tool::Helm && folder.is_file()))
+        folders.find(|folder| folder.is_dir() || (source.applier.tool == Tool::Helm && folder.is_file()))
     }
 
     fn listing(&mut self, source: &Source<'_>, folder: &Path) -> Result<Listing, CliError> {
-        let reader = if source.tool == Tool::Flux { Reader::Flux } else { Reader::Flat };
+        let reader = if source.applier.tool == Tool::Flux { Reader::Flux } else { Reader::Flat };
         let mut listing = self.walk.list(&[folder.to_owned()], reader)?;
         listing.files.retain(|file| source.selects(file, folder));
         // A Kustomization of Flux renders no charts.
-        listing.units.retain(|unit| source.tool != Tool::Flux || !unit.is_chart());
+        listing.units.retain(|unit| source.applier.tool != Tool::Flux || !unit.is_chart());
         Ok(listing)
     }
 
@@ -203,7 +203,7 @@ impl Follower<'_> {
         }
         self.lagging.extend(lagging.map(|old| (id.clone(), old)));
         let errors = self.walk.extra.unreadable.len();
-        let mut found = self.read_sources(document, applier)?;
+        let mut found = self.read_sources(applier)?;
         let mut tree = std::mem::take(&mut found.tree);
         if applier.tool == Tool::Flux {
             tree.retain(&|object| !object.is_local_config());
@@ -233,7 +233,7 @@ impl Follower<'_> {
                 earlier.keep(&id, &mut tree);
             }
             Some(_) => {}
-            None => self.note_unknown(document, applier, found, &tree),
+            None => self.note_unknown(applier, found, &tree),
         }
         let inner = appliers_of(&tree).cloned().collect();
         self.applied.append(tree);
@@ -241,8 +241,8 @@ impl Follower<'_> {
     }
 
     /// Notes what the plan cannot evaluate of an applier whose visible objects are `tree`.
-    fn note_unknown(&mut self, document: &Document, applier: Applier<'_>, found: Yield, tree: &Tree) {
-        let (id, spec) = (document.id(), applier.spec());
+    fn note_unknown(&mut self, applier: Applier<'_>, found: Yield, tree: &Tree) {
+        let (id, spec) = (applier.document.id(), applier.spec());
         let hides_objects = found.remote.is_some() || !found.unbuilt.is_empty();
         let (what, content) = if hides_objects {
             let why = if found.remote.is_some() { "are in no local folder" } else { "cannot be built" };
@@ -258,7 +258,7 @@ impl Follower<'_> {
             content.push(json!(self.side.variables));
         }
         let opaque = Opaque {
-            at: document.at.clone(),
+            at: applier.document.at.clone(),
             what,
             content: content.into(),
             matters: hides_objects || !tree.is_empty() || appliers_of(tree).next().is_some(),

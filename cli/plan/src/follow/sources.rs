@@ -53,14 +53,10 @@ fn source_overrides(folder: &Path, application: &str) -> Result<Vec<Value>, CliE
 }
 
 impl Follower<'_> {
-    pub(super) fn read_sources(
-        &mut self,
-        document: &Document,
-        applier: Applier<'_>,
-    ) -> Result<Yield, CliError> {
-        let (id, mut all) = (document.id(), Yield::default());
+    pub(super) fn read_sources(&mut self, applier: Applier<'_>) -> Result<Yield, CliError> {
+        let (document, id, mut all) = (applier.document, applier.document.id(), Yield::default());
         for (index, source) in applier.sources().iter().enumerate() {
-            let Some(folder) = self.folder(applier, source) else {
+            let Some(folder) = self.folder(source) else {
                 let line = exclusions::line_of_applier(&id);
                 all.is_incomplete |= source.may_hold_objects;
                 if source.may_hold_objects && !self.builds.exclusions.cover(&line) {
@@ -78,9 +74,9 @@ impl Follower<'_> {
             all.has_files |= listing.paths().next().is_some();
             self.covered.extend(listing.paths().cloned());
             let real = folder.canonicalize().unwrap_or_else(|_| folder.clone());
-            let job = match self.job(document, source, &listing, &real)? {
+            let job = match self.job(source, &listing, &real)? {
                 Some(job) => Some(job),
-                None => self.read_plain(document, source, listing.files, &real, &mut all.tree)?,
+                None => self.read_plain(source, listing.files, &real, &mut all.tree)?,
             };
             let Some(mut job) = job else { continue };
             if !all.overrides.is_empty() {
@@ -110,14 +106,13 @@ impl Follower<'_> {
     /// Adds the objects of a plain folder to `tree`, and returns the job for its Jsonnet files.
     fn read_plain(
         &mut self,
-        document: &Document,
         source: &Source<'_>,
         files: Vec<File>,
         folder: &Path,
         tree: &mut Tree,
     ) -> Result<Option<Job>, CliError> {
         let (jsonnet, files): (Vec<File>, Vec<File>) = files.into_iter().partition(File::is_jsonnet);
-        let namespace = document.value["spec"]["targetNamespace"].as_str().filter(|name| !name.is_empty());
+        let namespace = source.applier.spec()["targetNamespace"].as_str().filter(|name| !name.is_empty());
         for file in files {
             let mut part = self.walk.load(&file)?;
             if let Some(namespace) = namespace {
@@ -138,19 +133,19 @@ impl Follower<'_> {
     /// `None` if the source needs no program.
     fn job(
         &mut self,
-        document: &Document,
         source: &Source<'_>,
         listing: &Listing,
         folder: &Path,
     ) -> Result<Option<Job>, CliError> {
-        let (spec, root) = (&document.value["spec"], self.repository(folder));
+        let (document, spec, root) =
+            (source.applier.document, source.applier.spec(), self.repository(folder));
         let is_kustomization = build::kustomize::file_in(folder).is_some();
         let helm = &source.entry["helm"];
         let is_set = |field: &&str| {
             let value = &spec[*field];
             !items(value).is_empty() || value.as_str().is_some_and(|text| !text.is_empty())
         };
-        let job = match source.tool {
+        let job = match source.applier.tool {
             Tool::Helm => self.job_of_release(document, &root, folder),
             Tool::Argo if source.entry.get("plugin").is_some() => {
                 Job::impossible(Inputs::of_plugin(&root, folder), "it needs a plugin of Argo CD")

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use tidemill_crd::{Cluster, GROUP, Topic, VERSION, cluster::WhenDeleted, validation};
 use tidemill_topic_config::{add_waiting_messages, described, predict};
-use tidemill_types::{TopicConfig, protection::TOPIC_KEY, setting::sentence, units::Unit};
+use tidemill_types::{TopicConfig, protection::TOPIC_KEY, setting::sentence};
 
 use super::{
     Comparison,
@@ -13,17 +13,15 @@ use super::{
     observation::{Observations, Role},
     topics,
 };
-use crate::{finding::Effect, objects::Item, topics::is_on};
-
-fn broker_retention_ms(cluster: Option<&Item<Cluster>>) -> Option<u64> {
-    Unit::Millis.parse(cluster?.object.spec.config.get("broker.retention-ms")?).ok()
-}
+use crate::{
+    finding::Effect,
+    objects::Item,
+    topics::{desired, given_retention_ms, is_on},
+};
 
 /// The retention that a topic without one of its own has after the change, in ms.
 pub(super) fn retention_after(comparison: &Comparison<'_>) -> Option<i64> {
-    let change = &comparison.manifests.clusters.0;
-    let [old, new] =
-        [&change.old, &change.new].map(|side| broker_retention_ms(side.get(&comparison.cluster)));
+    let [old, new] = comparison.clusters().map(|item| given_retention_ms(Some(&item?.object)));
     let built_in = u64::try_from(tidemill_runtime::defaults::RETENTION.as_millis()).ok();
     let ms = if old == new { comparison.state.retention_ms } else { new.or(built_in) };
     ms.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX))
@@ -35,18 +33,16 @@ fn defaults(cluster: Option<&Cluster>, retention_ms: Option<i64>) -> TopicConfig
         "apiVersion": format!("{GROUP}/{VERSION}"), "kind": "Topic", "metadata": {"name": "any", "namespace": "any"},
         "spec": {"clusterRef": {"name": "any"}},
     }));
-    let settings =
-        serde_json::from_value::<Topic>(bare).ok().and_then(|topic| topics::desired(&topic, cluster));
-    predict(TopicConfig { retention_ms, ..TopicConfig::default() }, &settings.unwrap_or_default())
+    let spec = serde_json::from_value::<Topic>(bare).ok().and_then(|topic| desired(&topic, cluster));
+    predict(TopicConfig { retention_ms, ..TopicConfig::default() }, &spec.unwrap_or_default().config)
 }
 
 pub(super) fn compare(comparison: &Comparison<'_>, seen: &mut Observations) {
-    let change = &comparison.manifests.clusters.0;
-    match (change.old.get(&comparison.cluster), change.new.get(&comparison.cluster)) {
-        (Some(old), Some(new)) if !comparison.refused.contains(&new.origin.id) => {
+    match comparison.clusters() {
+        [Some(old), Some(new)] if !comparison.refused.contains(&new.origin.id) => {
             follow_defaults(comparison, old, new, seen);
         }
-        (Some(old), None) if comparison.state.is_complete() => {
+        [Some(old), None] if comparison.state.is_complete() => {
             let part = match old.object.spec.storage_policy.when_deleted {
                 WhenDeleted::Delete => Part::All,
                 WhenDeleted::Retain => Part::Nothing,

@@ -57,11 +57,6 @@ impl Connection {
         Ok(is_named.then_some(Self { global, cluster, is_explicit }))
     }
 
-    /// Whether the plan fails if `error` prevents the comparison.
-    pub(super) fn is_required(&self, error: &CliError) -> bool {
-        self.is_explicit || error.exit == Exit::Interrupted
-    }
-
     pub(super) async fn open(&self) -> Result<Client, CliError> {
         let opening = connect::open(&self.global);
         if self.is_explicit {

@@ -25,7 +25,6 @@ use super::{
     counts::{Measure, Part, plural},
     observation::{Observations, Role},
     state::State,
-    topics::owner_of,
 };
 use crate::{
     finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps, topics::is_on,
@@ -67,18 +66,14 @@ async fn describe<'a>(client: &Client, name: &'a str) -> Result<(&'a str, Option
     Ok((name, Some(Live { seen, committed, offsets_retention_ms })))
 }
 
-pub(super) async fn compare(
-    client: &Client,
-    comparison: &Comparison<'_>,
-    seen: &mut Observations,
-) -> Result<(), ClientError> {
-    let change = comparison.manifests.groups;
+pub(super) async fn compare(comparison: &Comparison<'_>, seen: &mut Observations) -> Result<(), ClientError> {
+    let (client, change) = (&comparison.client, comparison.manifests.groups);
     let applied: Vec<_> = change.new.values().filter(|new| comparison.applies(new, change)).collect();
     let base = change.old.values().filter(|old| comparison.includes(&old.object));
     // The owners that may hold each group.
     let mut owners: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for item in base.clone().chain(applied.iter().copied()) {
-        owners.entry(item.object.group_name()).or_default().push(owner_of(&item.origin.id));
+        owners.entry(item.object.group_name()).or_default().push(item.origin.id.owner());
     }
     let visible = owners.keys().copied().filter(|name| comparison.state.shows(ResourceKind::Group, name));
     let groups: BTreeMap<&str, Option<Live>> =
@@ -88,14 +83,10 @@ pub(super) async fn compare(
         first_queue(new, &comparison.state, &read, seen);
         adopted_storage(new, comparison, seen);
         let name = new.object.group_name();
-        match (groups.get(name), owners.get(name)) {
-            (Some(Some(live)), Some(owners)) => {
-                apply(new, live, comparison.state.queues.get(name), owners, seen);
-            }
-            (Some(None), _) => {
-                seen.known.insert(new.origin.id.clone());
-            }
-            _ => {}
+        let Some((live, owners)) = groups.get(name).zip(owners.get(name)) else { continue };
+        seen.known.insert(new.origin.id.clone());
+        if let Some(live) = live {
+            apply(new, live, comparison.state.queues.get(name), owners, seen);
         }
     }
     for old in base.filter(|old| !change.new.contains_key(&old.origin.id)) {
@@ -121,7 +112,7 @@ fn apply(
     let name = new.object.group_name();
     // The operator applies a successor's spec under the claim of the old object.
     let held = live.seen.claim.clone().filter(|claim| owners.contains(&claim.owner));
-    let claim = held.unwrap_or_else(|| Claim { owner: owner_of(&new.origin.id), ..steps::claim() });
+    let claim = held.unwrap_or_else(|| Claim { owner: new.origin.id.owner(), ..steps::claim() });
     // A reset that waits for the members to leave still happens.
     let group = GroupSeen { members: 0, ..live.seen.clone() };
     let object = GroupObject { group: &new.object, uid: &claim.uid, owner: &claim.owner, deleted: false };
@@ -129,27 +120,24 @@ fn apply(
     let plan = plan_group(object, &observed);
     seen.add_if_rejected(&new.origin, &plan.verdict);
     for action in &plan.actions {
-        match (action, queue) {
-            (GroupAction::Declare { wish: spec, .. }, Some(queue)) => declare_queue(new, queue, spec, seen),
-            (GroupAction::Declare { wish: spec, .. }, None) => {
-                if live.committed > 0 && is_lower(spec.offsets_retention_ms, live.offsets_retention_ms) {
-                    let message = format!("group {name} loses its offsets sooner while it has no members");
-                    seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
-                        .details
-                        .push(live.progress(name));
-                }
+        let message = match (action, queue) {
+            (GroupAction::Declare { wish: spec, .. }, Some(queue)) => {
+                declare_queue(new, queue, spec, seen);
+                continue;
             }
-            (GroupAction::Reset { shown, .. }, _) if live.committed > 0 => {
-                let message =
-                    format!("the committed offsets of group {name} are replaced: it continues at {shown}");
-                seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
-                    .details
-                    .push(live.progress(name));
+            _ if live.committed == 0 => continue,
+            (GroupAction::Declare { wish, .. }, None)
+                if is_lower(wish.offsets_retention_ms, live.offsets_retention_ms) =>
+            {
+                format!("group {name} loses its offsets sooner while it has no members")
             }
-            _ => {}
-        }
+            (GroupAction::Reset { shown, .. }, _) => {
+                format!("the committed offsets of group {name} are replaced: it continues at {shown}")
+            }
+            _ => continue,
+        };
+        seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message)).details.push(live.progress(name));
     }
-    seen.known.insert(new.origin.id.clone());
 }
 
 /// Reports a queue whose `storage` would be refused because of a topic that exists.
@@ -197,9 +185,8 @@ fn declare_queue(new: &Item<ConsumerGroup>, queue: &v1::Queue, spec: &GroupWish,
         seen.add(&new.origin, Effect::Rejected, Role::Confirm(message));
         return;
     }
-    let [old_keys, new_keys] = [queue.settings.get(keys::FILTER_KEY), spec.settings.get(keys::FILTER_KEY)]
-        .map(|pattern| pattern.map_or("#", String::as_str));
-    deleting.retain(|deletion| deletion.key != keys::FILTER_KEY || !key_patterns::covers(new_keys, old_keys));
+    let patterns = [queue.settings.get(keys::FILTER_KEY), spec.settings.get(keys::FILTER_KEY)];
+    key_patterns::excuse_wider(&mut deleting, patterns);
     let role = if deleting.is_empty() { Role::Detail } else { Role::Confirm(sentence(&deleting)) };
     seen.add(&new.origin, Effect::RecordsDeleted, role).measures.push(Measure::Queue(name.clone()));
 }

@@ -1,6 +1,6 @@
 //! Finds the topics whose records prevent them from being both compacted and grown.
 
-use tidemill_client::{Client, ClientError};
+use tidemill_client::ClientError;
 use tidemill_crd::topic::CleanupPolicy;
 use tidemill_topic_config::{
     described,
@@ -15,8 +15,8 @@ use super::{
 };
 use crate::finding::Effect;
 
-pub(super) async fn compare(client: &Client, comparison: &Comparison<'_>, seen: &mut Observations) {
-    let change = comparison.manifests.topics;
+pub(super) async fn compare(comparison: &Comparison<'_>, seen: &mut Observations) {
+    let (client, change) = (&comparison.client, comparison.manifests.topics);
     for new in change.new.values().filter(|new| comparison.applies(new, change)) {
         let (name, spec) = (new.object.topic_name(), &new.object.spec);
         let Some(live) = comparison.state.topics.topics.get(name) else { continue };

@@ -23,32 +23,30 @@ mod topics;
 
 use std::collections::BTreeSet;
 
-use tidemill_cli_common::{connect, error::CliError, output};
-use tidemill_crd::{ConsumerGroup, Topic, plan::Declares};
+use tidemill_cli_common::{
+    connect,
+    error::{CliError, Exit},
+    output,
+};
+use tidemill_client::Client;
+use tidemill_crd::{Cluster, plan::Declares};
 
 pub use self::connection::Connection;
 pub(super) use self::connection::LiveArgs;
 use self::{observation::Observations, state::State};
 use super::{
-    clusters::Clusters,
     finding::{Effect, Findings, Level, ObjectId},
+    manifests::Manifests,
     objects::{Change, Item},
 };
 
 /// What a finding about the comparison itself names in place of a file.
 const SOURCE: &str = "the live cluster";
 
-/// The objects that are compared.
-#[derive(Clone, Copy)]
-pub(super) struct Manifests<'a> {
-    pub(super) clusters: &'a Clusters,
-    pub(super) topics: &'a Change<Topic>,
-    pub(super) groups: &'a Change<ConsumerGroup>,
-}
-
 /// The manifests, and the live cluster that one of their Clusters stands for.
 struct Comparison<'a> {
-    manifests: Manifests<'a>,
+    manifests: &'a Manifests<'a>,
+    client: Client,
     cluster: ObjectId,
     state: State,
     /// These objects stay as they are, whatever the cluster has.
@@ -60,6 +58,12 @@ impl Comparison<'_> {
         object.cluster_key() == (self.cluster.namespace.as_str(), self.cluster.name.as_str())
     }
 
+    /// The Cluster in the base and in the new manifests.
+    fn clusters(&self) -> [Option<&Item<Cluster>>; 2] {
+        let change = &self.manifests.clusters.0;
+        [change.old.get(&self.cluster), change.new.get(&self.cluster)]
+    }
+
     /// Whether the operator applies a new object to this cluster. A pause only delays a change.
     fn applies<K: Declares>(&self, new: &Item<K>, change: &Change<K>) -> bool {
         let is_unchanged = || change.old.get(&new.origin.id).is_some_and(|old| old.spec == new.spec);
@@ -68,12 +72,8 @@ impl Comparison<'_> {
     }
 }
 
-fn cluster_id((namespace, name): (&str, &str)) -> ObjectId {
-    ObjectId { kind: "Cluster".to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
-}
-
 /// Adds the result of the comparison, or the reason why there is none.
-pub(super) fn compare(connection: &Connection, manifests: Manifests<'_>, findings: &mut Findings) {
+pub(super) fn compare(connection: &Connection, manifests: &Manifests<'_>, findings: &mut Findings) {
     let result = match choose_cluster(connection, manifests) {
         Ok(Some(cluster)) => connect::run_without_client(
             &connection.global,
@@ -83,7 +83,8 @@ pub(super) fn compare(connection: &Connection, manifests: Manifests<'_>, finding
         Err(error) => Err(error),
     };
     if let Err(error) = result {
-        let effect = if connection.is_required(&error) { Effect::Invalid } else { Effect::NotChecked };
+        let is_required = connection.is_explicit || error.exit == Exit::Interrupted;
+        let effect = if is_required { Effect::Invalid } else { Effect::NotChecked };
         let message = format!("the manifests were not compared with it: {}: {}", error.what, error.why);
         let offline = "--offline plans without a cluster".to_owned();
         findings.add_for_file(SOURCE, effect, message).detail(error.help.into_iter().chain([offline]));
@@ -91,11 +92,10 @@ pub(super) fn compare(connection: &Connection, manifests: Manifests<'_>, finding
 }
 
 /// The Cluster that the connection leads to. `None` if no object can be compared.
-fn choose_cluster(connection: &Connection, manifests: Manifests<'_>) -> Result<Option<ObjectId>, CliError> {
-    let Manifests { clusters, topics, groups } = manifests;
-    let mut keys = BTreeSet::new();
-    keys.extend(topics.old.values().chain(topics.new.values()).map(|item| item.object.cluster_key()));
-    keys.extend(groups.old.values().chain(groups.new.values()).map(|item| item.object.cluster_key()));
+fn choose_cluster(connection: &Connection, manifests: &Manifests<'_>) -> Result<Option<ObjectId>, CliError> {
+    let Manifests { clusters, topics, groups, .. } = manifests;
+    let mut keys: BTreeSet<_> = topics.objects().map(Declares::cluster_key).collect();
+    keys.extend(groups.objects().map(Declares::cluster_key));
     let declared = clusters.0.old.keys().chain(clusters.0.new.keys());
     keys.extend(declared.map(|id| (id.namespace.as_str(), id.name.as_str())));
     let names: Vec<String> = keys.iter().map(|(namespace, name)| format!("{namespace}/{name}")).collect();
@@ -107,12 +107,12 @@ fn choose_cluster(connection: &Connection, manifests: Manifests<'_>) -> Result<O
         let why = format!("expected the Cluster that the connection leads to, one of: {}", names.join(", "));
         return Err(CliError::usage("--cluster", why));
     };
-    Ok(keys.into_iter().nth(index).map(cluster_id))
+    Ok(keys.into_iter().nth(index).map(|(namespace, name)| ObjectId::new("Cluster", namespace, name)))
 }
 
 async fn ask(
     connection: &Connection,
-    manifests: Manifests<'_>,
+    manifests: &Manifests<'_>,
     cluster: ObjectId,
     findings: &mut Findings,
 ) -> Result<(), CliError> {
@@ -120,7 +120,7 @@ async fn ask(
     let state = State::read(&client).await?;
     let refused = findings.all.iter().filter(|finding| finding.level == Level::Refused);
     let refused = refused.filter_map(|finding| finding.object.clone()).collect();
-    let comparison = Comparison { manifests, cluster, state, refused };
+    let comparison = Comparison { manifests, client, cluster, state, refused };
     let mut seen = Observations::default();
     topics::compare(&comparison, &mut seen);
     clusters::compare(&comparison, &mut seen);
@@ -128,21 +128,21 @@ async fn ask(
     if connection.is_explicit && comparison.state.authenticates {
         seen.known.insert(comparison.cluster.clone());
     }
-    Box::pin(groups::compare(&client, &comparison, &mut seen)).await?;
-    Box::pin(growth::compare(&client, &comparison, &mut seen)).await;
-    Box::pin(policies::compare(&client, &comparison, &mut seen)).await?;
-    Box::pin(counts::fill(&client, connection.global.timeout, &mut seen.all)).await;
+    Box::pin(groups::compare(&comparison, &mut seen)).await?;
+    Box::pin(growth::compare(&comparison, &mut seen)).await;
+    Box::pin(policies::compare(&comparison, &mut seen)).await?;
+    Box::pin(counts::fill(&comparison.client, connection.global.timeout, &mut seen.all)).await;
     if topics::is_foreign(&comparison) {
         seen.known.clear();
         let message = "it has none of the topics that the base declares; check that it is the right one";
-        findings.add_for_file(SOURCE, Effect::NotChecked, message.to_owned());
+        findings.add_for_file(SOURCE, Effect::NotChecked, message);
     }
     seen.merge(findings);
     if !comparison.state.is_complete() {
         let message = "you may not describe all of its topics and groups, so some were not compared";
         findings
-            .add_for_file(SOURCE, Effect::NotChecked, message.to_owned())
-            .detail(["The grant describe:cluster is enough.".to_owned()]);
+            .add_for_file(SOURCE, Effect::NotChecked, message)
+            .detail(["The grant describe:cluster is enough."]);
     }
     if !connection.global.quiet {
         let servers = connection.global.server.join(", ");

@@ -37,10 +37,8 @@ pub(super) struct Observations {
 
 impl Observations {
     pub(super) fn add(&mut self, origin: &Origin, effect: Effect, role: Role) -> &mut Observation {
-        let index = self.all.len();
-        let (details, measures) = (Vec::new(), Vec::new());
-        self.all.push(Observation { origin: origin.clone(), effect, role, details, measures, records: None });
-        &mut self.all[index]
+        let (origin, details, measures) = (origin.clone(), Vec::new(), Vec::new());
+        self.all.push_mut(Observation { origin, effect, role, details, measures, records: None })
     }
 
     /// Reports a verdict with which the operator refuses an object, and returns whether it is one.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_cli_common::error::CliError;
-use tidemill_client::{Client, PolicyChange, v1};
+use tidemill_client::{PolicyChange, v1};
 use tidemill_crd::plan::plan_policies;
 use tidemill_queue::{
     Options, keys,
@@ -20,24 +20,17 @@ use super::{
     Comparison,
     counts::{Measure, Part},
     observation::{Observations, Role},
-    topics::owner_of,
 };
 use crate::finding::Effect;
 
-pub(super) async fn compare(
-    client: &Client,
-    comparison: &Comparison<'_>,
-    seen: &mut Observations,
-) -> Result<(), CliError> {
-    let change = &comparison.manifests.clusters.0;
-    let old =
-        change.old.get(&comparison.cluster).map_or(&serde_json::Value::Null, |old| &old.spec["virtualHosts"]);
-    let Some(new) = change.new.get(&comparison.cluster) else { return Ok(()) };
+pub(super) async fn compare(comparison: &Comparison<'_>, seen: &mut Observations) -> Result<(), CliError> {
+    let [old, Some(new)] = comparison.clusters() else { return Ok(()) };
+    let old = old.map_or(&serde_json::Value::Null, |old| &old.spec["virtualHosts"]);
     if *old == new.spec["virtualHosts"] || comparison.refused.contains(&new.origin.id) {
         return Ok(());
     }
-    let stored = client.exchanges().policies().await?;
-    let changes = plan_policies(&new.object.spec.virtual_hosts, &owner_of(&new.origin.id), &stored)
+    let stored = comparison.client.exchanges().policies().await?;
+    let changes = plan_policies(&new.object.spec.virtual_hosts, &new.origin.id.owner(), &stored)
         .map_err(|why| CliError::usage("plan the policies", why))?;
     let mut policies = stored.policies.clone();
     for change in changes {

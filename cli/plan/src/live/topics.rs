@@ -1,11 +1,11 @@
 //! Plans each Topic against the topic that the cluster really has.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_client::v1;
 use tidemill_crd::{
-    Cluster, Topic,
-    plan::{Claim, TopicAction, owner},
+    Topic,
+    plan::{Claim, TopicAction},
 };
 use tidemill_topic_config::{Defaults, add_waiting_messages, deletions, described, predict};
 use tidemill_types::{
@@ -24,24 +24,11 @@ use crate::{
     finding::{Effect, ObjectId},
     objects::Item,
     steps,
-    topics::{self, is_on, run_as},
+    topics::{desired, is_on, run_as},
 };
 
 /// The settings that can come from a Cluster's `topicDefaults` and decide what is deleted.
 const INHERITED: [&str; 3] = ["retention.ms", "retention.bytes", TOPIC_KEY];
-
-/// The queues that read each topic.
-type Queues<'a> = BTreeMap<&'a str, Vec<&'a v1::Queue>>;
-
-/// The owner that a claim of this object names.
-pub(super) fn owner_of(id: &ObjectId) -> String {
-    owner(&id.kind, &id.namespace, &id.name)
-}
-
-/// The settings that the operator gives the topic of a valid Topic.
-pub(super) fn desired(topic: &Topic, cluster: Option<&Cluster>) -> Option<HashMap<String, String>> {
-    topics::desired(topic, cluster).map(|spec| spec.config)
-}
 
 /// Whether the base declares topics and the cluster has none of them. It is then probably another environment.
 pub(super) fn is_foreign(comparison: &Comparison<'_>) -> bool {
@@ -58,12 +45,6 @@ pub(super) fn compare(comparison: &Comparison<'_>, seen: &mut Observations) {
     let change = comparison.manifests.topics;
     let is_foreign = is_foreign(comparison);
     let is_absent = |name: &str| !is_foreign && comparison.state.shows(ResourceKind::Topic, name);
-    let mut queues = Queues::new();
-    for queue in comparison.state.queues.values() {
-        for topic in &queue.topics {
-            queues.entry(topic).or_default().push(queue);
-        }
-    }
     let mut base: BTreeMap<&str, Vec<&Item<Topic>>> = BTreeMap::new();
     for old in change.old.values().filter(|old| comparison.includes(&old.object)) {
         base.entry(old.object.topic_name()).or_default().push(old);
@@ -72,7 +53,7 @@ pub(super) fn compare(comparison: &Comparison<'_>, seen: &mut Observations) {
         let name = new.object.topic_name();
         if let Some(live) = comparison.state.topics.topics.get(name) {
             let earlier = base.get(name).map_or(&[][..], Vec::as_slice);
-            apply(comparison, earlier, new, live, &queues, seen);
+            apply(comparison, earlier, new, live, seen);
         } else if is_absent(name) {
             seen.known.insert(new.origin.id.clone());
             absent(new, Effect::RecordsDeleted, seen);
@@ -84,10 +65,8 @@ pub(super) fn compare(comparison: &Comparison<'_>, seen: &mut Observations) {
     for (name, items) in &base {
         for old in items.iter().filter(|old| !kept.contains(&(&old.origin.id, *name))) {
             match comparison.state.topics.topics.get(*name).filter(|live| live.tombstone.is_none()) {
-                Some(live) => remove(comparison, old, live, &queues, seen),
-                None if is_absent(name) => {
-                    absent(old, Effect::TopicDeleted, seen);
-                }
+                Some(live) => remove(comparison, old, live, seen),
+                None if is_absent(name) => absent(old, Effect::TopicDeleted, seen),
                 None => {}
             }
         }
@@ -106,29 +85,24 @@ fn apply(
     earlier: &[&Item<Topic>],
     new: &Item<Topic>,
     live: &v1::TopicState,
-    queues: &Queues<'_>,
     seen: &mut Observations,
 ) {
     let clusters = comparison.manifests.clusters;
     let cluster = clusters.after(&new.object);
-    let holder = earlier.iter().find(|old| is_held_by(live, &old.origin.id));
+    let holder = earlier.iter().find(|old| claim_of(live, &old.origin.id).is_some());
     // The operator applies a successor's spec under the claim of the old object.
-    let claim = match &live.claim {
-        Some(claim) if holder.is_some() || is_held_by(live, &new.origin.id) => {
-            Claim { uid: claim.uid.clone(), owner: claim.owner.clone() }
-        }
-        _ => Claim { owner: owner_of(&new.origin.id), ..steps::claim() },
-    };
+    let held = claim_of(live, holder.map_or(&new.origin.id, |old| &old.origin.id));
+    let claim = held.unwrap_or_else(|| Claim { owner: new.origin.id.owner(), ..steps::claim() });
     let plan = run_as(&new.object, cluster, &claim, &comparison.state.topics.of(&live.name), false);
     if seen.add_if_rejected(&new.origin, &plan.verdict) {
         seen.known.insert(new.origin.id.clone());
         return;
     }
-    let Some(mut settings) = desired(&new.object, cluster) else { return };
+    let Some(mut settings) = desired(&new.object, cluster).map(|spec| spec.config) else { return };
     // A Cluster outside the manifests keeps its defaults, so what the topic has from them stays.
     let (mut knows_limits, mut inherits_default) = (true, false);
     if cluster.is_none()
-        && let Some(before) = holder.and_then(|old| desired(&old.object, None))
+        && let Some(before) = holder.and_then(|old| Some(desired(&old.object, None)?.config))
     {
         knows_limits = !before.contains_key("retention.bytes") || settings.contains_key("retention.bytes");
         for key in INHERITED.into_iter().filter(|key| !before.contains_key(*key)) {
@@ -139,7 +113,7 @@ fn apply(
             }
         }
     }
-    if earlier.is_empty() && new.spec["adoption"] == "Take" && is_held_by(live, &new.origin.id) {
+    if earlier.is_empty() && new.spec["adoption"] == "Take" && claim_of(live, &new.origin.id).is_some() {
         let message = "the cluster already has this change, so it cannot show what the takeover has deleted";
         seen.add(&new.origin, Effect::NotChecked, Role::Separate(message.to_owned()));
     }
@@ -178,7 +152,7 @@ fn apply(
     } else {
         let observation = seen.add(&new.origin, Effect::RecordsDeleted, Role::Confirm(sentence(&deleting)));
         observation.measures.push(Measure::topic(live, Part::of(&deleting, &after)));
-        observation.details.extend(readers(live, queues));
+        observation.details.extend(readers(comparison, live));
     }
 }
 
@@ -188,31 +162,22 @@ pub(super) fn deleted(live: &v1::TopicState, after: &TopicConfig) -> Vec<Deletio
     deletions(&predict(described(&live.config), &live.config), after, Defaults::UNKNOWN)
 }
 
-fn is_held_by(live: &v1::TopicState, id: &ObjectId) -> bool {
-    live.claim.as_ref().is_some_and(|claim| claim.owner == owner_of(id))
+/// The topic's claim, if this object holds it.
+fn claim_of(live: &v1::TopicState, id: &ObjectId) -> Option<Claim> {
+    let v1::TopicClaim { uid, owner } = live.claim.clone()?;
+    (owner == id.owner()).then_some(Claim { uid, owner })
 }
 
-fn readers(live: &v1::TopicState, queues: &Queues<'_>) -> Vec<String> {
-    let line = |queue: &&v1::Queue| {
+fn readers(comparison: &Comparison<'_>, live: &v1::TopicState) -> Vec<String> {
+    let line = |queue: &v1::Queue| {
         let protection = if is_on(&queue.settings, QUEUE_KEY) { ", and has deletion protection" } else { "" };
         format!("Queue {} reads it{protection}.", queue.name)
     };
-    queues.get(live.name.as_str()).into_iter().flatten().map(line).collect()
+    comparison.state.queues.values().filter(|queue| queue.topics.contains(&live.name)).map(line).collect()
 }
 
-fn remove(
-    comparison: &Comparison<'_>,
-    old: &Item<Topic>,
-    live: &v1::TopicState,
-    queues: &Queues<'_>,
-    seen: &mut Observations,
-) {
-    let claim = match &live.claim {
-        Some(claim) if is_held_by(live, &old.origin.id) => {
-            Claim { uid: claim.uid.clone(), owner: claim.owner.clone() }
-        }
-        _ => steps::claim(),
-    };
+fn remove(comparison: &Comparison<'_>, old: &Item<Topic>, live: &v1::TopicState, seen: &mut Observations) {
+    let claim = claim_of(live, &old.origin.id).unwrap_or_else(steps::claim);
     // The same change may lift the protection before the object is removed, so the plan assumes that it does.
     let mut state = comparison.state.topics.of(&live.name);
     if let Some(topic) = &mut state.topic {
@@ -231,6 +196,6 @@ fn remove(
     if is_on(&live.config, TOPIC_KEY) {
         observation.details.push("The topic is kept as long as it has its deletion protection.".to_owned());
     }
-    observation.details.extend(readers(live, queues));
+    observation.details.extend(readers(comparison, live));
     observation.measures.push(Measure::topic(live, part));
 }

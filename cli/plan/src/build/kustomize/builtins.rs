@@ -52,12 +52,12 @@ impl Lister {
     fn configurations_in(&mut self, path: &Path) -> Vec<(PathBuf, Value)> {
         let Some(folder) = self.inputs.resolve(path) else { return Vec::new() };
         let found = file_in(&folder).and_then(|file| self.documents(&file));
-        let fields = found.into_iter().flatten().next().unwrap_or_default();
+        let mut fields = found.into_iter().flatten().next().unwrap_or_default();
         let is_plain = |key: &String| ["apiVersion", "kind", "resources"].contains(&key.as_str());
         if !fields.as_object().is_some_and(|fields| fields.keys().all(is_plain)) {
             let why =
                 format!("{} does more than list transformers or generators", self.inputs.shown(&folder));
-            self.give_up(&folder, &fields, why);
+            self.give_up(&folder, &mut fields, why);
         }
         items(&fields["resources"]).iter().map(|entry| (folder.clone(), entry.clone())).collect()
     }

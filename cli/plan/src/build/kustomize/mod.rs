@@ -17,7 +17,7 @@ use tidemill_types::text::decode;
 use super::{Built, Inputs, Job, program::Program};
 use crate::{
     paths,
-    tree::{items, lists, mentions_our_api, merge_into},
+    tree::{items, lists, mentions_our_api, merge_into, strings},
 };
 
 const ORIGIN: &str = "config.kubernetes.io/origin";
@@ -248,24 +248,15 @@ impl Lister {
         *entry = format!("{key}={}", path.as_str().unwrap_or_default()).into();
     }
 
-    /// Forbids the build, and adds whatever `value` might read.
-    fn give_up(&mut self, folder: &Path, value: &Value, why: String) {
+    /// Forbids the build, and adds whatever a text in `value` names. These files are only compared.
+    fn give_up(&mut self, folder: &Path, value: &mut Value, why: String) {
         self.inputs.forbid(why);
         self.inputs.add_all(folder, folder);
-        self.anything_named(folder, value);
-    }
-
-    /// Adds whatever a text in `value` names. These files are only compared.
-    fn anything_named(&mut self, folder: &Path, value: &Value) {
-        match value {
-            Value::String(name) if !name.is_empty() && !name.starts_with('/') => {
-                if let Some(real) = self.inputs.resolve(&folder.join(name)) {
-                    self.inputs.add_all(&real, &real);
-                }
+        for text in strings(value) {
+            let name = text.as_str().filter(|name| !name.is_empty() && !name.starts_with('/'));
+            if let Some(real) = name.and_then(|name| self.inputs.resolve(&folder.join(name))) {
+                self.inputs.add_all(&real, &real);
             }
-            Value::Array(list) => list.iter().for_each(|inner| self.anything_named(folder, inner)),
-            Value::Object(map) => map.values().for_each(|inner| self.anything_named(folder, inner)),
-            _ => {}
         }
     }
 }
