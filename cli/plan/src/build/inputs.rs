@@ -29,6 +29,8 @@ pub(crate) struct Inputs {
     pub(super) files: BTreeMap<PathBuf, Rc<[u8]>>,
     /// The files of the repository among them, by their own paths and by those in the copy.
     pub(crate) sources: BTreeSet<PathBuf>,
+    /// The paths that the build refers to, and that the repository lacks.
+    missing: BTreeSet<PathBuf>,
     /// Whether a file that the build refers to could not be read.
     pub(super) is_partial: bool,
     /// The first mistake for which the program would reject them.
@@ -90,6 +92,7 @@ impl Inputs {
             self.forbid(format!("{} is outside the repository", self.shown(path)));
             return None;
         }
+        self.missing.extend(found.is_none().then_some(real));
         found
     }
 
@@ -152,7 +155,9 @@ impl Inputs {
 
     /// The folders above the one that holds all inputs are left out, so equal inputs have equal layouts.
     pub(super) fn layout(&self) -> Layout {
-        let holds_all = |top: &&Path| self.files.keys().all(|path| path.starts_with(top));
+        // The program follows a reference to a missing file too, which must not lead out of the copy.
+        let holds_all =
+            |top: &&Path| self.files.keys().chain(&self.missing).all(|path| path.starts_with(top));
         let top = self.folder.ancestors().find(holds_all).unwrap_or(&self.root);
         let files = self.files.iter().map(|(path, content)| (paths::relative(top, path), Rc::clone(content)));
         Layout { files: files.collect(), folder: paths::relative(top, &self.folder) }
@@ -196,4 +201,21 @@ fn content(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
         return Err(io::Error::other(format!("the files of one build may have {MAX_BYTES} bytes")));
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_to_a_missing_file_stays_inside_the_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        let folder = root.join("teams/shop/prod");
+        fs::create_dir_all(&folder).unwrap();
+        let mut inputs = Inputs::new(&root, &folder);
+        assert_eq!(inputs.layout().folder, Path::new(""));
+        assert_eq!(inputs.resolve(&folder.join("../../missing.yaml")), None);
+        assert_eq!(inputs.layout().folder, Path::new("shop/prod"));
+    }
 }
