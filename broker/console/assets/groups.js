@@ -7,6 +7,11 @@ import { action, actions, code, field, h, link, muted, numeric, objectPage, owne
 import { count, some } from "./format.js";
 import { groupFailures, isStalled, nextRecordLink, partitionTrend, stalled, trendOrStuck, userText } from "./progress.js";
 
+/** The broker sends -1 for an offset or a lag that is absent or unknown. */
+const known = (n) => (n < 0 ? null : n);
+
+const partitionOf = (p) => ({ ...p, committed: known(p.committed), lag: known(p.lag), failingRecord: p.failing?.isDeadLetter ? null : p.failing });
+
 function stateOf({ paused, members, settled }) {
   if (paused) return h("strong", { class: "bad" }, "paused");
   return members === 0 ? "empty" : settled ? "stable" : "rebalancing";
@@ -51,7 +56,7 @@ function previewed(name, { label, input, option, verb, plan, apply }) {
     shown = planned;
     preview.replaceChildren(
       table(["Topic", numeric("Partition"), numeric("Now"), numeric("After"), numeric("Skipped")],
-        shown.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to), count(c.skipped)])),
+        shown.rows.map((c) => [c.topic, c.partition, count(known(c.from)), count(known(c.to)), count(c.skipped)])),
       shown.skipped > 0 ? problem(`This skips ${some(shown.skipped, "record")} that the group has not processed.`) : "",
       muted(`${some(shown.total, "partition")} in all. Nothing has changed yet.`));
     button.textContent = verb;
@@ -97,12 +102,13 @@ export function group(name) {
   const [state, lag, trend] = [{ page: rememberedPage() }, backlog("Lag in records", name, () => page.redraw()), trends()];
   // Kafka's consumers report no failures, so a stalled partition leads to its record too.
   const committed = (p) => (isStalled(p) ? nextRecordLink(p, count(p.committed)) : count(p.committed));
-  const row = (owner) => (p) => [link("topics", p.topic), p.partition, committed(p), count(p.end), count(p.lag),
+  const row = (owner) => (p) => [link("topics", p.topic), p.partition, committed(p), count(known(p.logEnd)), count(p.lag),
     partitionTrend(p), stalled(p.stalledMs), userText(p.client) ?? "none", !owner && p.mayShift && p.committed != null && shiftOffset(name, p)];
   async function load() {
     const g = await read("group", { name, ...state });
     lag.add(g.lag);
-    return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag, p.earlierLag) })) };
+    const rows = g.rows.map(partitionOf).map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag, p.earlierLag) }));
+    return { ...g, rows, failing: g.failing.map(partitionOf) };
   }
   const render = (g) => [
     ownership(g.owner) ?? (g.mayReset && actions(resetOffsets(name))),

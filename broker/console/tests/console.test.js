@@ -821,8 +821,8 @@ further("a group names the command that gives up its failing record, also if tha
     // Only a library reports a failing record.
     await page.route("**/api/group?*", async (route) => {
       const json = await (await route.fetch()).json();
-      const failingRecord = { offset: 7, sinceMs: Date.now(), crashedMs: isCrash ? Date.now() : null };
-      const rows = json.rows.map((p) => ({ ...p, failingRecord }));
+      const failing = { offset: 7, sinceMs: Date.now(), crashedMs: isCrash ? Date.now() : null };
+      const rows = json.rows.map((p) => ({ ...p, failing }));
       await route.fulfill({ json: { ...json, rows, failing: isCrash ? [] : rows, deadLetters: topics.map((topic) => ({ topic, written: 0 })) } });
     });
     await page.goto(`${cluster.url}groups?name=${encodeURIComponent(name)}`);

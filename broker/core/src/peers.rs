@@ -4,14 +4,14 @@ use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemill_group::{Assignment, CommitDone, Leave};
 use tidemill_partition_log::{BatchOutcome, ProduceOutcome};
+use tidemill_proto::v1;
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use crate::{
     access::RequestContext,
     api::{
-        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview,
-        OffsetQuery, OutcomeQuery, OwnerStatus, PartitionRef, PassedMarks, ResetRequest, ResetResult,
-        SubscribeRequest, Truncated,
+        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, OffsetQuery, OutcomeQuery,
+        OwnerStatus, PartitionRef, PassedMarks, ResetRequest, SubscribeRequest, Truncated,
     },
     error::RequestError,
 };
@@ -85,7 +85,11 @@ pub trait Peers: Send + Sync + 'static {
     ) -> Forwarded<'a, Vec<Result<FoundOffset, RequestError>>>;
 
     /// The groups that another broker coordinates.
-    fn list_groups<'a>(&'a self, ctx: &'a RequestContext, address: &'a str) -> Forwarded<'a, GroupList>;
+    fn list_groups<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+    ) -> Forwarded<'a, v1::ListGroupsResponse>;
 
     /// The members and the lag of a group that another broker coordinates.
     fn group_overview<'a>(
@@ -93,7 +97,7 @@ pub trait Peers: Send + Sync + 'static {
         ctx: &'a RequestContext,
         address: &'a str,
         group: &'a GroupName,
-    ) -> Forwarded<'a, GroupOverview>;
+    ) -> Forwarded<'a, v1::DescribeGroupResponse>;
 
     /// [`Groups::reset_offsets`](crate::Groups::reset_offsets) on another broker. A transport failure is `OUTCOME_UNKNOWN`.
     fn reset_offsets<'a>(
@@ -101,7 +105,7 @@ pub trait Peers: Send + Sync + 'static {
         ctx: &'a RequestContext,
         address: &'a str,
         request: ResetRequest,
-    ) -> Forwarded<'a, ResetResult>;
+    ) -> Forwarded<'a, v1::ResetOffsetsResponse>;
 
     /// [`Diagnostics::problems`](crate::Diagnostics::problems) of another broker, and its own warnings.
     fn problems<'a>(

@@ -1,6 +1,6 @@
 //! The dead letters of consumer groups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use tidemill_broker_core::{
@@ -8,6 +8,7 @@ use tidemill_broker_core::{
     api::{QueueInfo, QueueSpec, queue_keys},
     names::group_name,
 };
+use tidemill_proto::v1::GroupDeadLetters;
 use tidemill_types::{
     ErrorCode,
     user::{Permission, ResourceKind},
@@ -18,14 +19,14 @@ use super::{Call, PAGE, Reply, grants};
 /// A row for each topic in `written`, with a queue that reads it. `may_return` says whether the caller may write to the group's topics.
 pub(super) async fn rows(
     call: &Call<'_>,
-    written: &BTreeMap<String, u64>,
+    written: &[GroupDeadLetters],
     may_return: bool,
 ) -> Result<Vec<Value>, RequestError> {
     if written.is_empty() {
         return Ok(Vec::new());
     }
     let (queues, mut rows) = (call.broker.queues().catalog().list_queues(&call.ctx).await?, Vec::new());
-    for (topic, count) in written.iter().take(PAGE) {
+    for GroupDeadLetters { topic, written: count } in written.iter().take(PAGE) {
         let reads = |queue: &&QueueInfo| queue.topics.iter().any(|read| read.name == *topic);
         let queue = queues.iter().filter(reads).map(|queue| &queue.name).min_by_key(|name| *name != topic);
         let waiting = match queue {

@@ -1,7 +1,7 @@
 //! Which actions the pages offer to the caller. The core still authorizes each action.
 
 use serde_json::{Value, json};
-use tidemill_broker_core::api::GroupOverview;
+use tidemill_proto::v1::GroupOffset;
 use tidemill_types::user::{Permission, ResourceKind};
 
 use super::Call;
@@ -43,6 +43,6 @@ pub(super) fn may_return(call: &Call<'_>, topic: &str, group: Option<&str>) -> b
 }
 
 /// Whether the caller may return dead letters to any topic of the group.
-pub(super) fn may_return_to_group(call: &Call<'_>, name: &str, group: &GroupOverview) -> bool {
-    group.partitions.iter().any(|p| may_return(call, &p.topic, Some(name)))
+pub(super) fn may_return_to_group(call: &Call<'_>, name: &str, offsets: &[GroupOffset]) -> bool {
+    offsets.iter().any(|p| may_return(call, &p.topic, Some(name)))
 }

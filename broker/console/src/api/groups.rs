@@ -2,20 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError,
-    api::{GroupOverview, GroupStatistics, OffsetSpec, PartitionOverview, ResetRequest, ResetTarget},
+    api::{OffsetSpec, ResetRequest, ResetTarget},
     names::group_name,
     quoted,
 };
+use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
-use super::{Call, PAGE, Reply, dead_letters, grants, lists, progress, records::position};
+use super::{Call, PAGE, Reply, dead_letters, grants, lists, progress, records::position, render};
 
-/// `None` if the lag of any partition is unknown.
-fn lag(group: &GroupOverview) -> Option<i64> {
-    group.partitions.iter().map(|p| p.lag).sum()
+/// `None` for the -1 that stands for an unknown or absent number.
+fn known(number: i64) -> Option<i64> {
+    (number >= 0).then_some(number)
+}
+
+/// The object that manages the group, such as `ConsumerGroup default/billing`.
+pub(super) fn owner(group: &v1::DescribeGroupResponse) -> Option<&str> {
+    Some(&group.summary.as_ref()?.claim.as_ref()?.owner)
 }
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
@@ -26,19 +32,16 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let earlier = statistics.earlier_backlogs(&call.ctx, lists::topic(call), &listed);
     let (earlier, (stuck, _)) =
         futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
-    let row = |g: &GroupStatistics| {
-        json!({
-            "name": g.name,
-            "members": g.members,
-            "settled": g.settled,
-            "paused": group_name(&g.name).is_ok_and(|name| call.broker.groups().is_paused(&name)),
-            "lag": g.lag,
-            "earlierLag": earlier.get(&g.name),
-            "stuck": progress::is_stuck(&stuck, &g.name),
-            "recordsPerSecond": g.records_per_second,
-        })
+    let mut reply = lists::reply(&page, |_| Value::Null);
+    let row = |g: &v1::GroupStatistics| -> Reply {
+        let mut row = render::message(g)?;
+        row["paused"] = json!(group_name(&g.name).is_ok_and(|name| call.broker.groups().is_paused(&name)));
+        row["earlierLag"] = json!(earlier.get(&g.name));
+        row["stuck"] = json!(progress::is_stuck(&stuck, &g.name));
+        Ok(row)
     };
-    Ok(lists::reply(&page, row))
+    reply["rows"] = page.rows.iter().map(row).collect::<Result<_, _>>()?;
+    Ok(reply)
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
@@ -46,62 +49,55 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let group = call.broker.groups().group_overview(&call.ctx, &name).await?;
     let earlier = call.broker.statistics().earlier_lags(&call.ctx, &name).await?;
     let is_stuck = progress::is_listed_as_stuck(call, name.as_str()).await?;
-    let may_return = grants::may_return_to_group(call, name.as_str(), &group);
+    let may_return = grants::may_return_to_group(call, name.as_str(), &group.offsets);
     let dead_letters = Box::pin(dead_letters::rows(call, &group.dead_letters, may_return)).await?;
-    let may_reset = |p: &PartitionOverview| grants::may_reset(call, name.as_str(), &p.topic);
-    let row = |p: &PartitionOverview| {
-        json!({
-            "topic": p.topic,
-            "partition": p.partition,
-            "committed": p.committed,
-            "end": p.end,
-            "lag": p.lag,
-            "earlierLag": earlier.get(&(p.topic.clone(), p.partition)),
-            "client": group.members.iter().find(|m| Some(&m.id) == p.member.as_ref()).map(|m| &m.client),
-            "stalledMs": p.stalled_ms,
-            "paused": p.paused,
-            "mayShift": may_reset(p),
-            "failingRecord": p.failing.filter(|record| !record.is_dead_letter).map(|record| {
-                json!({ "offset": record.offset, "sinceMs": record.since_ms, "crashedMs": record.crashed_ms })
-            }),
-            "failures": progress::failures(p.failures.as_ref()),
-        })
+    let may_reset = |p: &v1::GroupOffset| grants::may_reset(call, name.as_str(), &p.topic);
+    let row = |p: &v1::GroupOffset| -> Reply {
+        let mut row = render::message(p)?;
+        row["earlierLag"] = json!(earlier.get(&(p.topic.clone(), p.partition)));
+        row["client"] = json!(group.members.iter().find(|m| m.id == p.member).map(|m| &m.client));
+        row["mayShift"] = json!(may_reset(p));
+        Ok(row)
     };
-    let members = group.members.iter().take(1_000).map(|m| {
-        json!({
-            "id": m.id,
-            "client": m.client,
-            "instance": m.instance,
-            "partitions": m.partitions,
-            "failures": progress::failures(m.failures.as_ref()),
-        })
+    let members = group.members.iter().take(1_000).map(|m| -> Reply {
+        // Partitions are listed only in pages.
+        let (assigned, revoking, target) = Default::default();
+        let mut row = render::message(&v1::GroupMember {
+            assigned,
+            revoking,
+            target,
+            subscription: None,
+            ..m.clone()
+        })?;
+        row["partitions"] = json!(m.assigned.len());
+        Ok(row)
     });
     // They may be on any page of the partitions.
     let mut failing: Vec<_> = group
-        .partitions
+        .offsets
         .iter()
         .filter(|p| p.failures.is_some() || p.failing.is_some_and(|record| !record.is_dead_letter))
         .collect();
     failing.sort_by_key(|p| std::cmp::Reverse(p.stalled_ms));
-    let mut partitions: Vec<_> = group.partitions.iter().collect();
+    let mut partitions: Vec<_> = group.offsets.iter().collect();
     // Rows that fit on one page keep their places. An unknown lag may be the largest.
     if partitions.len() > PAGE {
-        partitions.sort_by_key(|p| std::cmp::Reverse(p.lag.unwrap_or(i64::MAX)));
+        partitions.sort_by_key(|p| std::cmp::Reverse(known(p.lag).unwrap_or(i64::MAX)));
     }
-    let holding = group.partitions.iter().filter(|p| p.holds_group).take(10);
+    let holding = group.offsets.iter().filter(|p| p.unpassed_mark.is_some()).take(10);
     Ok(json!({
         "stuck": is_stuck,
-        "owner": group.owner,
-        "mayReset": !group.partitions.is_empty() && group.partitions.iter().all(may_reset),
+        "owner": owner(&group),
+        "mayReset": !group.offsets.is_empty() && group.offsets.iter().all(may_reset),
         "paused": call.broker.groups().is_paused(&name),
         "heldBy": holding.map(|p| format!("{}/{}", p.topic, p.partition)).collect::<Vec<_>>(),
         "deadLetters": dead_letters,
-        "lag": lag(&group),
-        "members": members.collect::<Vec<_>>(),
-        "failing": failing.iter().take(PAGE).copied().map(row).collect::<Vec<_>>(),
+        "lag": group.offsets.iter().map(|p| known(p.lag)).sum::<Option<i64>>(),
+        "members": members.collect::<Result<Value, _>>()?,
+        "failing": failing.iter().take(PAGE).copied().map(row).collect::<Result<Value, _>>()?,
         "failingTotal": failing.len(),
-        "total": group.partitions.len(),
-        "rows": partitions.into_iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Vec<_>>(),
+        "total": group.offsets.len(),
+        "rows": partitions.into_iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Result<Value, _>>()?,
     }))
 }
 
@@ -139,7 +135,7 @@ fn shifted_target(committed: Option<i64>, count: &str) -> Result<ResetTarget, Re
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
     let described = call.broker.groups().group_overview(&call.ctx, &group).await?;
-    if let Some(owner) = &described.owner {
+    if let Some(owner) = owner(&described) {
         let message = format!("{owner} owns the group; request the reset in that object's manifest");
         return Err(RequestError::new(ErrorCode::GroupClaimed, message));
     }
@@ -148,13 +144,13 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
         "" => absolute_target(call)?,
         count => {
             let is_chosen =
-                |p: &&PartitionOverview| p.topic == call.text("topic") && Some(p.partition) == partition;
-            shifted_target(described.partitions.iter().find(is_chosen).and_then(|p| p.committed), count)?
+                |p: &&v1::GroupOffset| p.topic == call.text("topic") && Some(p.partition) == partition;
+            shifted_target(described.offsets.iter().find(is_chosen).and_then(|p| known(p.committed)), count)?
         }
     };
     let topics: BTreeSet<String> = match partition {
         Some(_) => [call.text("topic").to_owned()].into(),
-        None => described.partitions.into_iter().map(|p| p.topic).collect(),
+        None => described.offsets.into_iter().map(|p| p.topic).collect(),
     };
     let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
     let request = ResetRequest {
@@ -169,9 +165,7 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
     };
     let changes = call.broker.groups().reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
     let skipped: Option<u64> = changes.iter().map(|c| c.skipped).sum();
-    let rows = changes
-        .iter()
-        .take(PAGE)
-        .map(|c| json!({ "topic": c.topic, "partition": c.partition, "from": c.from, "to": c.to, "skipped": c.skipped }));
-    Ok(json!({ "rows": rows.collect::<Vec<_>>(), "total": changes.len(), "skipped": skipped }))
+    Ok(
+        json!({ "rows": render::rows(changes.iter().take(PAGE))?, "total": changes.len(), "skipped": skipped }),
+    )
 }

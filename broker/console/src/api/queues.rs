@@ -7,7 +7,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Call, Reply, grants, lists, names::Names, progress, redrive_causes};
+use super::{Call, Reply, grants, groups, lists, names::Names, progress, redrive_causes};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -82,7 +82,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         match call.broker.groups().group_overview(&call.ctx, &group).await {
             // The queue works without its group's coordinator, which a cluster starts only on first use. A later refresh shows the owner.
             Err(e) if e.code().retryable() => {}
-            overview => reply["owner"] = json!(overview?.owner),
+            overview => reply["owner"] = json!(groups::owner(&overview?)),
         }
     }
     let mut names = Names::default();

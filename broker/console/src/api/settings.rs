@@ -95,7 +95,7 @@ pub(super) async fn alter_queue(call: &Call<'_>) -> Reply {
     let queue = call.broker.queues().catalog().current_queue_info(&call.ctx, name).await?;
     check_unmanaged(
         ErrorCode::GroupClaimed,
-        call.broker.groups().group_overview(&call.ctx, &group_name(name)?).await?.owner.as_deref(),
+        super::groups::owner(&call.broker.groups().group_overview(&call.ctx, &group_name(name)?).await?),
     )?;
     let mut new = queue.settings.clone();
     new.set(&key, value.clone());

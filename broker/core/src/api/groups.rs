@@ -1,11 +1,8 @@
 //! Consumer groups and their offsets.
 
-use std::collections::BTreeMap;
+use tidemill_group::{Committed, Heartbeat, Join, Leave, MemberId};
+use tidemill_types::{Claim, Epoch, GroupConfig, GroupName, TopicId, TopicName};
 
-use tidemill_group::{Committed, GroupState, Heartbeat, Join, Leave, MemberId, Summary};
-use tidemill_types::{Claim, Epoch, GroupConfig, GroupName, Offset, PartitionId, TopicId, TopicName};
-
-use super::HandlerFailures;
 use crate::error::RequestError;
 
 /// A partition as a client names it.
@@ -78,72 +75,6 @@ pub struct FetchedOffset {
     pub result: Result<(TopicId, Option<Committed>), RequestError>,
 }
 
-/// One group in a list.
-#[derive(Clone, Debug)]
-pub struct GroupListing {
-    /// Its name, state and size.
-    pub summary: Summary,
-    /// Whether its members are to have no partitions.
-    pub paused: bool,
-    /// The `host:port` of its coordinator.
-    pub coordinator: String,
-}
-
-/// The groups of a cluster or of one broker.
-#[derive(Clone, Debug, Default)]
-pub struct GroupList {
-    /// Sorted by name.
-    pub groups: Vec<GroupListing>,
-    /// Partitions of the offsets topic whose groups could not be listed.
-    pub missing: Vec<u32>,
-}
-
-/// A group with its members and its progress.
-#[derive(Clone, Debug)]
-pub struct GroupDescription {
-    /// Its summary.
-    pub listing: GroupListing,
-    /// Its members and its declaration.
-    pub state: GroupState,
-    /// Every partition that it has committed, is assigned, or declares.
-    pub partitions: Vec<PartitionProgress>,
-    /// The failures of each member that has reported any since it joined.
-    pub failures: BTreeMap<MemberId, HandlerFailures>,
-    /// The dead letters that it has written to each topic since its coordinator started.
-    pub dead_letters: BTreeMap<String, u64>,
-}
-
-/// How far a group has read one partition.
-#[derive(Clone, Debug)]
-pub struct PartitionProgress {
-    /// The partition.
-    pub id: PartitionId,
-    /// The topic's name.
-    pub topic: String,
-    /// The group's last commit.
-    pub committed: Option<Committed>,
-    /// Log start and end offsets; `None` if the owner did not respond.
-    pub log: Option<(Offset, Offset)>,
-    /// Unread records; `None` if the owner did not respond.
-    pub lag: Option<i64>,
-    /// The member that holds the partition.
-    pub member: Option<MemberId>,
-    /// How long it has had lag without a change of the committed offset; `None` if the owner did not respond.
-    pub stalled_ms: Option<u64>,
-    /// The failures that its member has reported since it last advanced.
-    pub failures: Option<HandlerFailures>,
-    /// Whether the application has paused it.
-    pub paused: bool,
-    /// Its failing record, and where its redriven records end.
-    pub note: tidemill_group::PartitionNote,
-    /// Unread records that retention deletes next.
-    pub expiring_records: u64,
-    /// Records that were deleted before the group read them, as far as this coordinator has seen.
-    pub lost_records: u64,
-    /// If the group waits at a growth's marks because of this partition: its mark, or -1 if that is not stored yet.
-    pub unpassed_mark: Option<i64>,
-}
-
 /// Where a reset moves offsets.
 #[derive(Clone, Debug)]
 pub enum ResetTarget {
@@ -180,32 +111,6 @@ pub struct ResetRequest {
     pub rewind_only: bool,
     /// False only reports the changes.
     pub execute: bool,
-}
-
-/// What a reset changed, or would change.
-#[derive(Clone, Debug, Default)]
-pub struct ResetResult {
-    /// One for each partition.
-    pub changes: Vec<OffsetChange>,
-    /// The changes were applied by this request.
-    pub executed: bool,
-    /// A reset with this id had been applied before.
-    pub already: bool,
-}
-
-/// The change of one committed offset.
-#[derive(Clone, Debug)]
-pub struct OffsetChange {
-    /// The topic's name.
-    pub topic: String,
-    /// The partition's index.
-    pub partition: u32,
-    /// The offset before.
-    pub from: Option<i64>,
-    /// The offset after.
-    pub to: Option<i64>,
-    /// The unread records that it skips. `None` if they were not counted.
-    pub skipped: Option<u64>,
 }
 
 /// The desired state of a group, declared by its owner.

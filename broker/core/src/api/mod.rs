@@ -12,7 +12,7 @@ pub mod exchanges;
 mod existing;
 mod fetch;
 pub mod fifo;
-mod group_overview;
+mod group_parts;
 mod groups;
 mod health;
 mod json;
@@ -46,8 +46,7 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
-    existing::*, fetch::*, group_overview::*, groups::*, health::*, json::*, messages::*,
-    mirror_omissions::*, mirror_source::*, mirror_tools::*, mirrors::*, produce::*, progress::*,
-    publisher::*, queue::*, redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*,
-    users::*,
+    existing::*, fetch::*, group_parts::*, groups::*, health::*, json::*, messages::*, mirror_omissions::*,
+    mirror_source::*, mirror_tools::*, mirrors::*, produce::*, progress::*, publisher::*, queue::*,
+    redrive::*, share::*, statistics::*, stream::*, transactions::*, transform::*, users::*,
 };

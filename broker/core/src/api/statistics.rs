@@ -33,21 +33,6 @@ pub struct ListPage<T> {
     pub incomplete: bool,
 }
 
-/// The progress of a consumer group in the topics that the caller may describe.
-#[derive(Clone, Debug, PartialEq)]
-pub struct GroupStatistics {
-    /// Its name.
-    pub name: String,
-    /// Its number of members.
-    pub members: usize,
-    /// False during a rebalance.
-    pub settled: bool,
-    /// The records that it has not committed. `None` if the owner of a partition did not respond.
-    pub lag: Option<u64>,
-    /// How fast its committed offsets advance.
-    pub records_per_second: f64,
-}
-
 /// The counts, the size and the rates of a stored queue.
 #[derive(Clone, Debug)]
 pub struct QueueStatistics {

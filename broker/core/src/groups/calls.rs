@@ -4,15 +4,13 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_proto::v1;
 use tidemill_types::{GroupName, Offset, restore::GroupOffsets};
 
 use super::Groups;
 use crate::{
     access::RequestContext,
-    api::{
-        CheckMarks, CommitRequest, GroupList, GroupOverview, PartitionRef, PassedMarks, ResetRequest,
-        ResetResult, SubscribeRequest,
-    },
+    api::{CheckMarks, CommitRequest, PartitionRef, PassedMarks, ResetRequest, SubscribeRequest},
     error::RequestError,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
@@ -22,7 +20,7 @@ use crate::{
 pub(super) struct ListGroups;
 
 impl Call for ListGroups {
-    type Response = GroupList;
+    type Response = v1::ListGroupsResponse;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
         to.peers.list_groups(to.ctx, to.address)
@@ -44,7 +42,7 @@ impl Call for ExportOffsets {
 pub(super) struct Overview(pub(super) GroupName);
 
 impl Call for Overview {
-    type Response = GroupOverview;
+    type Response = v1::DescribeGroupResponse;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
         Box::pin(async move { to.peers.group_overview(to.ctx, to.address, &self.0).await })
@@ -55,12 +53,12 @@ impl Serve for Overview {
     type Part = Groups;
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { groups.describe_group(ctx, &self.0).await.map(GroupOverview::from) })
+        Box::pin(async move { groups.describe_group(ctx, &self.0).await })
     }
 }
 
 impl Call for ResetRequest {
-    type Response = ResetResult;
+    type Response = v1::ResetOffsetsResponse;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
         to.peers.reset_offsets(to.ctx, to.address, self)

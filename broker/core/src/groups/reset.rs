@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
+use tidemill_proto::v1;
 use tidemill_types::{GroupName, Offset, PartitionId};
 
 use super::{Groups, find::group_error, lag::partition_lag};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, permits},
-    api::{Isolation, OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
+    api::{Isolation, PartitionRef, ResetRequest, ResetTarget},
     audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
@@ -28,12 +29,13 @@ pub(super) fn permission(ctx: &RequestContext, r: &ResetRequest) -> Permission {
 }
 
 /// The audit line of a reset.
-fn describe(group: &GroupName, offsets: &[OffsetChange], evicted: usize) -> Change {
+fn describe(group: &GroupName, offsets: &[v1::OffsetChange], evicted: usize) -> Change {
     let change =
         Change::group("reset offsets", group).with_some("evicted members", (evicted > 0).then_some(evicted));
-    offsets
-        .iter()
-        .fold(change, |change, o| change.with_move(&format!("{}/{}", o.topic, o.partition), o.from, o.to))
+    let known = |offset: i64| (offset != -1).then_some(offset);
+    offsets.iter().fold(change, |change, o| {
+        change.with_move(&format!("{}/{}", o.topic, o.partition), known(o.from), known(o.to))
+    })
 }
 
 impl Groups {
@@ -46,7 +48,7 @@ impl Groups {
         &'a self,
         ctx: &'a RequestContext,
         r: ResetRequest,
-    ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
             ctx.require_not_denied(Permission::Read, Resource::Group(r.group.as_str()))?;
@@ -74,7 +76,7 @@ impl Groups {
             let exists = current.is_some();
             let (applied, members, busy, before) = current.unwrap_or_default();
             if applied {
-                return Ok(ResetResult { already: true, ..ResetResult::default() });
+                return Ok(v1::ResetOffsetsResponse { already: true, ..Default::default() });
             }
             // A dry run fails too, because the members would make its plan obsolete.
             if let Some(error) = busy.filter(|_| !r.evict) {
@@ -98,9 +100,10 @@ impl Groups {
                     skipped => (new.as_ref().map(|c| c.offset), skipped.copied().unwrap_or(0)),
                 };
                 let topic = self.metadata.live_topic_name(p.topic).unwrap_or_default();
-                OffsetChange { topic, partition: p.index, from, to, skipped: Some(skipped) }
+                let (from, to) = (from.unwrap_or(-1), to.unwrap_or(-1));
+                v1::OffsetChange { topic, partition: p.index, from, to, skipped: Some(skipped) }
             };
-            let changes: Vec<OffsetChange> = plan.iter().map(change).collect();
+            let changes: Vec<_> = plan.iter().map(change).collect();
             if r.rewind_only {
                 plan.retain(|p, _| !skips.contains_key(p));
             }
@@ -115,7 +118,7 @@ impl Groups {
                 already = audit.finish_if(outcome, |done| *done != ResetOutcome::Already).await?
                     == ResetOutcome::Already;
             }
-            Ok(ResetResult { changes, executed: r.execute && !already, already })
+            Ok(v1::ResetOffsetsResponse { changes, executed: r.execute && !already, already })
         })
     }
 

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{Groups, calls::Overview};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{GroupOverview, ResetRequest, ResetResult},
+    api::ResetRequest,
     error::RequestError,
     routing::Target,
 };
@@ -37,7 +38,7 @@ impl Groups {
         &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
-    ) -> BoxFuture<'a, Result<GroupOverview, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::DescribeGroupResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
             let (target, _) = self.coordinator_route(ctx, group).await?;
@@ -53,7 +54,7 @@ impl Groups {
         &'a self,
         ctx: &'a RequestContext,
         request: ResetRequest,
-    ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, RequestError>> {
         Box::pin(async move {
             authorize(ctx, super::reset::permission(ctx, &request), Resource::Group(request.group.as_str()))?;
             let route = self.coordinator_route(ctx, &request.group).await?;

@@ -7,6 +7,7 @@ use futures::stream::BoxStream;
 use tidemill_group::{Assignment, CommitDone, Leave};
 use tidemill_ledger::{LedgerClient, LedgerConfig};
 use tidemill_partition_log::{LogContext, PartitionLogConfig, ProduceOutcome};
+use tidemill_proto::v1;
 use tidemill_runtime::{Health, Supervisor};
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId, restore::GroupOffsets};
 
@@ -14,8 +15,8 @@ use super::Groups;
 use crate::{
     access::RequestContext,
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, OffsetQuery, OwnerStatus, PartitionRef,
+        ResetRequest, SubscribeRequest, Truncated,
     },
     common::Common,
     config::BrokerConfig,
@@ -87,10 +88,10 @@ impl Peers for NoPeers {
     unexpected! {
         'a;
         list_offsets(Vec<OffsetQuery>) -> Vec<Result<FoundOffset, RequestError>>;
-        list_groups() -> GroupList;
+        list_groups() -> v1::ListGroupsResponse;
         problems() -> Vec<crate::api::Problem>;
-        group_overview(&'a GroupName) -> GroupOverview;
-        reset_offsets(ResetRequest) -> ResetResult;
+        group_overview(&'a GroupName) -> v1::DescribeGroupResponse;
+        reset_offsets(ResetRequest) -> v1::ResetOffsetsResponse;
         owner_status(&'a str, u32) -> OwnerStatus;
         delete_records(&'a str, u32, Option<Offset>) -> Truncated;
         produce(&'a str, PartitionId, Bytes, u32) -> ProduceOutcome;

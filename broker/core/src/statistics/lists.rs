@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{BoxFuture, join, join3};
-use tidemill_proto::v1::TopicStatistics;
+use tidemill_proto::v1::{GroupStatistics, TopicStatistics};
 use tidemill_types::{GroupMode, GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{
@@ -14,10 +14,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    api::{
-        ApplicationName, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics,
-        QueueStats,
-    },
+    api::{ApplicationName, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics, QueueStats},
     error::RequestError,
 };
 
@@ -102,7 +99,7 @@ impl Row for GroupStatistics {
 
     fn key(&self, column: &str) -> Key<'_> {
         match column {
-            "members" => Key::Number(self.members as f64),
+            "members" => Key::Number(f64::from(self.members)),
             "lag" => Key::count(self.lag),
             "rate" => Key::Number(self.records_per_second),
             _ => Key::Text(&self.name),
@@ -243,7 +240,7 @@ impl Statistics {
             }
             let row = GroupStatistics {
                 name: group.name.to_string(),
-                members: group.members,
+                members: u32::try_from(group.members).unwrap_or(u32::MAX),
                 settled: group.settled,
                 lag: group.lags.iter().filter(|(id, _)| counts(**id)).map(|(_, lag)| *lag).sum(),
                 records_per_second: 0.0,

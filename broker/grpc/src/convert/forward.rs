@@ -3,8 +3,8 @@
 use tidemill_broker_core::{
     RequestError,
     api::{
-        CommitRequest, FetchPartition, FetchRequest, FetchedPartition, MemberRequest, OffsetChange,
-        PartitionRef, ResetRequest, ResetResult, ResetTarget, SubscribeRequest,
+        CommitRequest, FetchPartition, FetchRequest, FetchedPartition, MemberRequest, PartitionRef,
+        ResetRequest, ResetTarget, SubscribeRequest,
     },
     names::group_name,
 };
@@ -181,18 +181,6 @@ pub(crate) fn reset_request(r: ResetRequest) -> v1::ResetOffsetsRequest {
         evict: r.evict,
         rewind_only: r.rewind_only,
     }
-}
-
-pub(crate) fn reset_result(r: v1::ResetOffsetsResponse) -> ResetResult {
-    let known = |offset: i64| (offset >= 0).then_some(offset);
-    let changes = r.changes.into_iter().map(|c| OffsetChange {
-        topic: c.topic,
-        partition: c.partition,
-        from: known(c.from),
-        to: known(c.to),
-        skipped: c.skipped,
-    });
-    ResetResult { changes: changes.collect(), executed: r.executed, already: r.already }
 }
 
 pub(crate) fn commit_request(r: CommitRequest) -> v1::CommitOffsetsRequest {

@@ -1,6 +1,6 @@
 //! The configuration of a group.
 
-use tidemill_broker_core::{RequestError, names::topic_name, quoted};
+use tidemill_broker_core::{RequestError, api::assignor_name, names::topic_name, quoted};
 use tidemill_proto::v1::{self, start_at::At};
 use tidemill_types::{Assignor, GroupConfig, GroupMode, StartAt, StaticAssignment};
 
@@ -53,7 +53,7 @@ pub(crate) fn to_proto(c: GroupConfig) -> v1::GroupConfig {
     }
 }
 
-pub(crate) fn assignor(name: &str) -> Result<Assignor, RequestError> {
+fn assignor(name: &str) -> Result<Assignor, RequestError> {
     match name {
         "" | "cooperative-sticky" => Ok(Assignor::CooperativeSticky),
         "range" => Ok(Assignor::Range),
@@ -64,15 +64,6 @@ pub(crate) fn assignor(name: &str) -> Result<Assignor, RequestError> {
             quoted(name),
             "cooperative-sticky, range, uniform, static",
         )),
-    }
-}
-
-pub(crate) fn assignor_name(a: Assignor) -> &'static str {
-    match a {
-        Assignor::Range => "range",
-        Assignor::Uniform => "uniform",
-        Assignor::CooperativeSticky => "cooperative-sticky",
-        Assignor::Static => "static",
     }
 }
 

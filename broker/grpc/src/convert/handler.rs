@@ -2,7 +2,7 @@
 
 use tidemill_broker_core::{
     RequestError,
-    api::{QueueInfo, WorkReport},
+    api::{QueueInfo, WorkReport, failing_to_proto, failures_to_proto},
     names::topic_name,
 };
 use tidemill_group::{
@@ -11,24 +11,15 @@ use tidemill_group::{
 use tidemill_proto::v1;
 use tidemill_types::{PartitionId, TopicId};
 
-pub(crate) fn failures(f: v1::HandlerFailures) -> HandlerFailures {
+fn failures(f: v1::HandlerFailures) -> HandlerFailures {
     let v1::HandlerFailures { count, mut last_error, last_ms } = f;
     last_error.truncate(last_error.floor_char_boundary(HandlerFailures::MAX_ERROR_BYTES));
     HandlerFailures { count, last_error, last_ms }
 }
 
-pub(crate) fn failures_to_proto(f: HandlerFailures) -> v1::HandlerFailures {
-    v1::HandlerFailures { count: f.count, last_error: f.last_error, last_ms: f.last_ms }
-}
-
 pub(crate) fn failing(r: v1::FailingRecord) -> FailingRecord {
     let v1::FailingRecord { offset, failures, since_ms, paused_ms, crashed_ms, is_dead_letter } = r;
     FailingRecord { offset, failures, since_ms, paused_ms, crashed_ms, is_dead_letter }
-}
-
-pub(crate) fn failing_to_proto(r: FailingRecord) -> v1::FailingRecord {
-    let FailingRecord { offset, failures, since_ms, paused_ms, crashed_ms, is_dead_letter } = r;
-    v1::FailingRecord { offset, failures, since_ms, paused_ms, crashed_ms, is_dead_letter }
 }
 
 pub(crate) fn report(r: v1::HandlerReport) -> Result<HandlerReport, RequestError> {

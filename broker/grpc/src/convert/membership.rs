@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_broker_core::{
     Broker, RequestContext, RequestError,
-    api::{MemberRequest, SubscribeRequest},
+    api::{self, MemberRequest, SubscribeRequest},
     heartbeat_interval_ms,
     names::{group_name, topic_name},
 };
@@ -99,7 +99,7 @@ pub(super) fn failing(p: &v1::PartitionReport) -> Option<(PartitionId, FailingRe
 }
 
 fn failing_to_proto((id, record): &(PartitionId, FailingRecord)) -> v1::PartitionReport {
-    let record = Some(handler::failing_to_proto(*record));
+    let record = Some(api::failing_to_proto(*record));
     v1::PartitionReport { topic_id: id.topic.0, partition: id.index, record, ..Default::default() }
 }
 
@@ -128,21 +128,6 @@ fn owned(
     Ok(partitions.iter().filter_map(id).collect())
 }
 
-pub(crate) fn assigned(
-    broker: &Broker,
-    ctx: &RequestContext,
-    partitions: impl IntoIterator<Item = (PartitionId, u64)>,
-) -> Vec<v1::AssignedPartition> {
-    let one = |(p, epoch): (PartitionId, u64)| v1::AssignedPartition {
-        // A deleted topic has no name. Its partitions are being revoked.
-        topic: broker.metadata().find_topic_name(ctx, p.topic).unwrap_or_default(),
-        topic_id: p.topic.0,
-        partition: p.index,
-        epoch,
-    };
-    partitions.into_iter().map(one).collect()
-}
-
 pub(crate) fn assignment(broker: &Broker, ctx: &RequestContext, a: Assignment) -> v1::GroupAssignment {
     v1::GroupAssignment {
         heartbeat_interval_ms: heartbeat_interval_ms(&a),
@@ -150,8 +135,8 @@ pub(crate) fn assignment(broker: &Broker, ctx: &RequestContext, a: Assignment) -
         member: a.member.to_string(),
         epoch: a.epoch,
         revision: a.revision,
-        assigned: assigned(broker, ctx, a.assigned),
-        revoking: assigned(broker, ctx, a.revoking),
+        assigned: broker.groups().named_partitions(ctx, a.assigned),
+        revoking: broker.groups().named_partitions(ctx, a.revoking),
         session_timeout_ms: a.session_ms,
         rebalance_timeout_ms: a.rebalance_ms,
         start_at: a.start_at.map(start_at_to_proto),

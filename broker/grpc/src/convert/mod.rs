@@ -5,7 +5,6 @@ pub(crate) mod error;
 pub(crate) mod exchange;
 pub(crate) mod fetch;
 pub(crate) mod forward;
-pub(crate) mod group;
 pub(crate) mod group_config;
 pub(crate) mod handler;
 pub(crate) mod health;

@@ -2,7 +2,7 @@
 
 use tidemill_broker_core::{
     RequestError,
-    api::{FetchedOffset, PartitionRef, ResetRequest, ResetResult, ResetTarget},
+    api::{FetchedOffset, PartitionRef, ResetRequest, ResetTarget},
     names::group_name,
 };
 use tidemill_group::{Committed, MemberId};
@@ -97,15 +97,4 @@ pub(crate) fn reset_request(r: v1::ResetOffsetsRequest) -> Result<ResetRequest, 
         rewind_only: r.rewind_only,
         execute: r.execute,
     })
-}
-
-pub(crate) fn reset_result(r: ResetResult) -> v1::ResetOffsetsResponse {
-    let changes = r.changes.into_iter().map(|c| v1::OffsetChange {
-        topic: c.topic,
-        partition: c.partition,
-        from: c.from.unwrap_or(-1),
-        to: c.to.unwrap_or(-1),
-        skipped: c.skipped,
-    });
-    v1::ResetOffsetsResponse { changes: changes.collect(), executed: r.executed, already: r.already }
 }

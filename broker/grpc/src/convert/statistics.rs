@@ -1,6 +1,6 @@
 //! Lists with figures.
 
-use tidemill_broker_core::api::{GroupStatistics, ListPage, ListQuery, QueueStatistics};
+use tidemill_broker_core::api::{ListPage, ListQuery, QueueStatistics};
 use tidemill_proto::v1;
 
 use super::count;
@@ -21,16 +21,9 @@ pub(crate) fn topics(page: ListPage<v1::TopicStatistics>) -> v1::ListTopicStatis
     v1::ListTopicStatisticsResponse { topics, summary: Some(summary) }
 }
 
-pub(crate) fn groups(page: ListPage<GroupStatistics>) -> v1::ListGroupStatisticsResponse {
-    let (rows, summary) = split(page);
-    let groups = rows.into_iter().map(|g| v1::GroupStatistics {
-        name: g.name,
-        members: count(g.members),
-        settled: g.settled,
-        lag: g.lag,
-        records_per_second: g.records_per_second,
-    });
-    v1::ListGroupStatisticsResponse { groups: groups.collect(), summary: Some(summary) }
+pub(crate) fn groups(page: ListPage<v1::GroupStatistics>) -> v1::ListGroupStatisticsResponse {
+    let (groups, summary) = split(page);
+    v1::ListGroupStatisticsResponse { groups, summary: Some(summary) }
 }
 
 pub(crate) fn queues(page: ListPage<QueueStatistics>) -> v1::ListQueueStatisticsResponse {

@@ -10,9 +10,8 @@ use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_broker_core::{
     Forwarded, Peers, Probe, RequestContext, RequestError, Service,
     api::{
-        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview,
-        OffsetQuery, OutcomeQuery, OwnerStatus, PartitionRef, PassedMarks, Problem, ResetRequest,
-        ResetResult, SubscribeRequest, Truncated,
+        CheckMarks, CommitRequest, FetchRequest, FetchedPartition, FoundOffset, OffsetQuery, OutcomeQuery,
+        OwnerStatus, PartitionRef, PassedMarks, Problem, ResetRequest, SubscribeRequest, Truncated,
     },
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
@@ -25,7 +24,7 @@ use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 use tonic::Request;
 
 use super::{GrpcPeers, MAX_RESPONSE, failure, in_doubt, payload::send_payload};
-use crate::convert::{fetch, forward, group, health, offload, topic};
+use crate::convert::{fetch, forward, health, offload, topic};
 
 /// The requests of a membership stream. The compiler cannot prove a future `Send` that passes tonic a bare `BoxStream`.
 struct Outgoing(BoxStream<'static, SubscribeRequest>);
@@ -95,16 +94,16 @@ impl Peers for GrpcPeers {
         })
     }
 
-    fn list_groups<'a>(&'a self, ctx: &'a RequestContext, address: &'a str) -> Forwarded<'a, GroupList> {
+    fn list_groups<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+    ) -> Forwarded<'a, v1::ListGroupsResponse> {
         Box::pin(async move {
             let send = |c, r| async {
                 GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).list_groups(r).await
             };
-            let list = self.call(ctx, address, v1::ListGroupsRequest {}, send).await?;
-            Ok(GroupList {
-                groups: list.groups.into_iter().map(group::listing).collect::<Result<_, _>>()?,
-                missing: list.missing,
-            })
+            self.call(ctx, address, v1::ListGroupsRequest {}, send).await
         })
     }
 
@@ -113,13 +112,13 @@ impl Peers for GrpcPeers {
         ctx: &'a RequestContext,
         address: &'a str,
         name: &'a GroupName,
-    ) -> Forwarded<'a, GroupOverview> {
+    ) -> Forwarded<'a, v1::DescribeGroupResponse> {
         let request = v1::DescribeGroupRequest { group: name.to_string() };
         Box::pin(async move {
             let send = |c, r| async {
                 GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).describe_group(r).await
             };
-            self.call(ctx, address, request, send).await.map(group::overview)
+            self.call(ctx, address, request, send).await
         })
     }
 
@@ -128,14 +127,14 @@ impl Peers for GrpcPeers {
         ctx: &'a RequestContext,
         address: &'a str,
         request: ResetRequest,
-    ) -> Forwarded<'a, ResetResult> {
+    ) -> Forwarded<'a, v1::ResetOffsetsResponse> {
         let request = forward::reset_request(request);
         Box::pin(async move {
             let send = |c, r| async {
                 let mut groups = GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE);
                 groups.reset_offsets(r).await.map_err(|status| in_doubt(address, status))
             };
-            self.call(ctx, address, request, send).await.map(forward::reset_result)
+            self.call(ctx, address, request, send).await
         })
     }
 

@@ -4,18 +4,18 @@ use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     BrokerSlot, RequestError,
     api::FetchedOffset,
-    api::{CheckMarks, CommitRequest, DeadLetterRequest, GroupSpec, PassedMarks},
+    api::{CheckMarks, CommitRequest, DeadLetterRequest, GroupSpec, PassedMarks, claim_to_proto},
     names::{group_name, topic_name},
 };
 use tidemill_group::{CommitDone, Release, Released};
 use tidemill_proto::v1::{self, groups_server::Groups};
-use tidemill_types::{Offset, Version};
+use tidemill_types::{Claim, Offset, Version};
 use tonic::{Request, Status, Streaming};
 
 use super::dispatch::{Reply, call, call_admin, listed, object_list_bytes};
 use crate::{
     context,
-    convert::{error, group, group_config, membership, offsets, optional},
+    convert::{error, group_config, membership, offsets, optional},
 };
 
 /// With this setting, `ConfigureGroup` only validates.
@@ -162,13 +162,7 @@ impl Groups for GroupService {
     async fn list_groups(&self, request: Request<v1::ListGroupsRequest>) -> Reply<v1::ListGroupsResponse> {
         let ctx = context::of(&request)?;
         let broker = self.0.get().map_err(error::status)?;
-        let list = async {
-            let list = broker.groups().list_groups(&ctx).await?;
-            Ok(v1::ListGroupsResponse {
-                groups: list.groups.into_iter().map(group::summary).collect(),
-                missing: list.missing,
-            })
-        };
+        let list = broker.groups().list_groups(&ctx);
         listed(broker, &ctx, object_list_bytes(broker), list).await.map_err(error::status)
     }
 
@@ -177,11 +171,7 @@ impl Groups for GroupService {
         request: Request<v1::DescribeGroupRequest>,
     ) -> Reply<v1::DescribeGroupResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(group::description(
-                broker,
-                &ctx,
-                broker.groups().describe_group(&ctx, &group_name(&r.group)?).await?,
-            ))
+            broker.groups().describe_group(&ctx, &group_name(&r.group)?).await
         })
         .await
     }
@@ -191,7 +181,7 @@ impl Groups for GroupService {
         request: Request<v1::ResetOffsetsRequest>,
     ) -> Reply<v1::ResetOffsetsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.groups().reset_offsets(&ctx, offsets::reset_request(r)?).await.map(offsets::reset_result)
+            broker.groups().reset_offsets(&ctx, offsets::reset_request(r)?).await
         })
         .await
     }
@@ -289,7 +279,7 @@ impl Groups for GroupService {
                 group: group_name(&r.group)?,
                 claim: r
                     .claim
-                    .map(group::claim)
+                    .map(|c| Claim { uid: c.uid, owner: c.owner })
                     .ok_or_else(|| RequestError::missing("claim", "the owner of the group"))?,
                 from_uid: optional(r.from_uid),
                 config: group_config::from_proto(r.config.unwrap_or_default())?,
@@ -312,7 +302,7 @@ impl Groups for GroupService {
                 Released::Absent => (v1::ReleaseDone::Absent, None),
                 Released::NotHolder(claim) => (v1::ReleaseDone::NotHolder, claim),
             };
-            Ok(v1::ReleaseGroupResponse { done: done.into(), held_by: held_by.map(group::claim_to_proto) })
+            Ok(v1::ReleaseGroupResponse { done: done.into(), held_by: held_by.map(claim_to_proto) })
         })
         .await
     }
