@@ -69,17 +69,17 @@ export function groupFailures(name, group) {
     failed.length > 0 && table(["Member", ...failureHeads()], failed.map((m) => [userText(m.client), ...failureCells(m.failures)])));
 }
 
-const stuckPartitions = (work) => work.partitions.filter((p) => p.failures || p.stalledMs >= NOTABLE_STALL_MS);
+const stuckPartitions = (work) => work.partitions.filter((p) => p.worstMessage || p.stalledMs >= NOTABLE_STALL_MS);
 
-export function queueProgress({ name, work }) {
+export function queueProgress({ name, activity: work }) {
   const partitions = stuckPartitions(work);
   const workers = work.workers.map((w) => [userText(w.name), ...failureCells(w.failures)]);
   if (work.failures) workers.unshift([h("span", { class: "muted" }, "All workers"), ...failureCells(work.failures)]);
   return partitions.length + workers.length > 0 && section("Progress",
     partitions.length > 0 && table(["Partition", numeric("No progress for"), numeric("Worst message"), ...failureHeads()],
-      partitions.map((p) => [place(p), duration(p.stalledMs), p.offset != null && recordLink(p, p.offset), ...failureCells(p.failures)])),
-    partitions.filter((p) => p.position).map((p) =>
-      h("p", {}, `Give up the worst message of ${place(p)} now: `, code(`tidemill queue dead-letter ${shellWord(name)} ${p.position}`))),
+      partitions.map((p) => [place(p), duration(p.stalledMs), p.worstMessage && recordLink(p, p.worstOffset), ...failureCells(p.worstMessage)])),
+    partitions.filter((p) => p.worstPosition).map((p) =>
+      h("p", {}, `Give up the worst message of ${place(p)} now: `, code(`tidemill queue dead-letter ${shellWord(name)} ${p.worstPosition}`))),
     workers.length > 0 && table(["Worker", ...failureHeads()], workers));
 }
 

@@ -226,5 +226,5 @@ pub trait Peers: Send + Sync + 'static {
         topic: &'a str,
         partition: u32,
         upload: bool,
-    ) -> Forwarded<'a, tidemill_proto::v1::PartitionTiers>;
+    ) -> Forwarded<'a, v1::PartitionTiers>;
 }

@@ -32,16 +32,11 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let earlier = statistics.earlier_backlogs(&call.ctx, lists::topic(call), &listed);
     let (earlier, (stuck, _)) =
         futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
-    let mut reply = lists::reply(&page, |_| Value::Null);
-    let row = |g: &v1::GroupStatistics| -> Reply {
-        let mut row = render::message(g)?;
+    lists::messages(&page, |g, row| {
         row["paused"] = json!(group_name(&g.name).is_ok_and(|name| call.broker.groups().is_paused(&name)));
         row["earlierLag"] = json!(earlier.get(&g.name));
         row["stuck"] = json!(progress::is_stuck(&stuck, &g.name));
-        Ok(row)
-    };
-    reply["rows"] = page.rows.iter().map(row).collect::<Result<_, _>>()?;
-    Ok(reply)
+    })
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {

@@ -28,15 +28,6 @@ pub(super) fn missing(brokers: &[MissingBroker]) -> Value {
     brokers.iter().map(|broker| json!({ "name": broker.name, "reason": broker.reason })).collect()
 }
 
-pub(super) fn reply<T>(page: &ListPage<T>, row: impl Fn(&T) -> Value) -> Value {
-    json!({
-        "rows": page.rows.iter().map(row).collect::<Vec<_>>(),
-        "total": page.total,
-        "missing": missing(&page.missing),
-        "incomplete": page.incomplete,
-    })
-}
-
 /// A page of messages. `extend` adds to a row what its message lacks.
 pub(super) fn messages<M: Name>(page: &ListPage<M>, extend: impl Fn(&M, &mut Value)) -> Reply {
     let mut rows = render::rows(&page.rows)?;

@@ -1,36 +1,9 @@
 //! The failures and stalls of applications.
 
 use serde_json::{Value, json};
-use tidemill_broker_core::{
-    RequestError,
-    api::{HandlerFailures, NamedWorker, PartitionWork, QueueInfo, StuckApplication, WorkReport},
-};
+use tidemill_broker_core::{RequestError, api::StuckApplication};
 
 use super::{Call, PAGE};
-
-pub(super) fn failures(failures: Option<&HandlerFailures>) -> Value {
-    failures
-        .map_or(Value::Null, |f| json!({ "count": f.count, "lastError": f.last_error, "lastMs": f.last_ms }))
-}
-
-pub(super) fn work(queue: &QueueInfo, report: &WorkReport) -> Value {
-    let worker = |w: &NamedWorker| json!({ "name": w.name, "failures": failures(w.failures.as_ref()) });
-    let partition = |p: &PartitionWork| {
-        json!({
-            "topic": p.topic,
-            "partition": p.partition,
-            "stalledMs": p.stalled_ms,
-            "offset": p.worst_message.as_ref().map(|worst| worst.0),
-            "position": p.worst_message.as_ref().and_then(|worst| queue.position_of(&p.topic, p.partition, worst.0)),
-            "failures": failures(p.worst_message.as_ref().map(|worst| &worst.1)),
-        })
-    };
-    json!({
-        "failures": failures(report.failures.as_ref()),
-        "workers": report.workers.iter().map(worker).collect::<Vec<_>>(),
-        "partitions": report.partitions.iter().map(partition).collect::<Vec<_>>(),
-    })
-}
 
 /// The first page of them, and their number.
 pub(super) fn stuck(all: &[StuckApplication]) -> Value {

@@ -2,12 +2,16 @@
 
 use serde_json::{Value, json};
 use tidemill_broker_core::{
-    api::{QueueInfo, QueueStatistics, QueueStats},
+    api::{QueueInfo, QueueStats},
     names::group_name,
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Call, Reply, grants, groups, lists, names::Names, progress, redrive_causes};
+use super::{
+    Call, Reply, grants, groups, lists,
+    names::{Names, known_queue},
+    progress, redrive_causes, render,
+};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -32,32 +36,30 @@ fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
     let page = call.broker.statistics().queues(&call.ctx, lists::topic(call), &query).await?;
-    let listed: Vec<&str> = page.rows.iter().map(|q| q.info.name.as_str()).collect();
+    let listed: Vec<&str> = page.rows.iter().map(|q| q.name.as_str()).collect();
     let statistics = call.broker.statistics();
     let earlier = statistics.earlier_backlogs(&call.ctx, None, &listed);
     let (earlier, (stuck, _)) =
         futures::future::try_join(earlier, statistics.stuck_applications(&call.ctx)).await?;
-    let with_figures = |q: &QueueStatistics| {
-        let mut value = row(&q.info, q.stats);
-        value["earlierAvailable"] = json!(earlier.get(&q.info.name));
-        value["stuck"] = json!(progress::is_stuck(&stuck, &q.info.name));
-        value["storedBytes"] = json!(q.stored_bytes);
-        value["writtenPerSecond"] = json!(q.written_per_second);
-        value["acknowledgedPerSecond"] = json!(q.acknowledged_per_second);
-        value
-    };
+    // The list has just brought this broker's metadata up to date.
+    let known: Vec<_> = listed.iter().filter_map(|name| known_queue(call, name)).collect();
+    let reply = lists::messages(&page, |q, row| {
+        row["fifo"] = json!(known.iter().any(|queue| queue.name == q.name && queue.fifo));
+        row["earlierAvailable"] = json!(earlier.get(&q.name));
+        row["stuck"] = json!(progress::is_stuck(&stuck, &q.name));
+    })?;
     let mut names = Names::default();
-    for queue in &page.rows {
-        names.add_queue(&queue.info);
+    for queue in &known {
+        names.add_queue(queue);
     }
-    Ok(names.attach_to(lists::reply(&page, with_figures)))
+    Ok(names.attach_to(reply))
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (queue, accounts) = call.broker.queues().admin().queue_accounts(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(accounts.stats));
     let work = call.broker.queues().admin().work_report(&call.ctx, &queue.name).await?;
-    reply["work"] = progress::work(&queue, &work);
+    reply["activity"] = render::message(&work)?;
     reply["stuck"] = json!(progress::is_listed_as_stuck(call, &queue.name).await?);
     reply["mayManage"] = json!(grants::may_manage_queue(call, &queue.name));
     reply["ownDeadLetters"] =

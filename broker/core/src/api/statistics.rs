@@ -3,7 +3,7 @@
 pub use tidemill_proto::v1::MissingBroker;
 use tidemill_queue::QueueActivity;
 
-use super::{ApplicationName, QueueInfo, QueueStats};
+use super::{QueueInfo, QueueStats};
 
 /// Selects one page of a list.
 #[derive(Clone, Debug, Default)]
@@ -31,23 +31,6 @@ pub struct ListPage<T> {
     pub missing: Vec<MissingBroker>,
     /// Whether rows may be absent, because a broker or a coordinator did not respond.
     pub incomplete: bool,
-}
-
-/// The counts, the size and the rates of a stored queue.
-#[derive(Clone, Debug)]
-pub struct QueueStatistics {
-    /// Its definition.
-    pub info: QueueInfo,
-    /// The name that an application has declared, if that is not the stored one.
-    pub declared: Option<ApplicationName>,
-    /// Its counts, about 2 seconds old. `None` until its coordinator has reported them.
-    pub stats: Option<QueueStats>,
-    /// The stored bytes of its topics. `None` unless all of their partitions are measured.
-    pub stored_bytes: Option<u64>,
-    /// Records written to its topics per second.
-    pub written_per_second: f64,
-    /// Messages acknowledged per second.
-    pub acknowledged_per_second: f64,
 }
 
 impl QueueInfo {

@@ -104,6 +104,6 @@ impl Peers for NoPeers {
         commit_offsets(CommitRequest) -> Vec<Result<CommitDone, RequestError>>;
         fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
         export_offsets(u32) -> Vec<GroupOffsets>;
-        partition_tiers(&'a str, u32, bool) -> tidemill_proto::v1::PartitionTiers;
+        partition_tiers(&'a str, u32, bool) -> v1::PartitionTiers;
     }
 }

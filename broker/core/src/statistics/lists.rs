@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{BoxFuture, join, join3};
-use tidemill_proto::v1::{GroupStatistics, TopicStatistics};
+use tidemill_proto::v1::{GroupStatistics, QueueStatistics, TopicStatistics};
 use tidemill_types::{GroupMode, GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    api::{ApplicationName, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics, QueueStats},
+    api::{ApplicationName, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStats},
     error::RequestError,
 };
 
@@ -123,18 +123,16 @@ impl Row for QueueStatistics {
 
     fn key(&self, column: &str) -> Key<'_> {
         match column {
-            "available" => Key::count(self.stats.map(|s| s.available + s.unread)),
-            "in-flight" => Key::count(self.stats.map(|s| s.in_flight)),
-            "delayed" => Key::count(self.stats.map(|s| s.delayed)),
-            "oldest" => {
-                self.stats.and_then(|s| s.oldest_ms).map_or(Key::Unknown, |ms| Key::Number(-(ms as f64)))
-            }
-            "dead-lettered" => Key::count(self.stats.map(|s| s.dead_lettered)),
+            "available" => Key::count(self.available),
+            "in-flight" => Key::count(self.in_flight),
+            "delayed" => Key::count(self.delayed),
+            "oldest" => self.oldest_ms.map_or(Key::Unknown, |ms| Key::Number(-(ms as f64))),
+            "dead-lettered" => Key::count(self.dead_lettered),
             "size" => Key::count(self.stored_bytes),
             "rate" => Key::Number(self.written_per_second),
             "acknowledged" => Key::Number(self.acknowledged_per_second),
             "declared" => self.declared.as_ref().map_or(Key::Unknown, |declared| Key::Text(&declared.name)),
-            _ => Key::Text(&self.info.name),
+            _ => Key::Text(&self.name),
         }
     }
 }
@@ -333,10 +331,17 @@ fn queue_rows(infos: Vec<QueueInfo>, counts: &Gathered, sizes: &Gathered) -> Vec
             written_per_second += sums.records_per_second;
         }
         let own = counted.get(info.name.as_str()).copied();
+        let stats = own.map(|(stats, _)| stats);
         rows.push(QueueStatistics {
-            declared: ApplicationName::of(&info.name, &info.settings),
-            info,
-            stats: own.map(|(stats, _)| stats),
+            declared: ApplicationName::of(&info.name, &info.settings).map(Into::into),
+            state: info.state(stats),
+            paused: info.paused,
+            name: info.name,
+            available: stats.map(|s| s.available + s.unread),
+            in_flight: stats.map(|s| s.in_flight),
+            delayed: stats.map(|s| s.delayed),
+            oldest_ms: stats.and_then(|s| s.oldest_ms),
+            dead_lettered: stats.map(|s| s.dead_lettered),
             stored_bytes,
             written_per_second,
             acknowledged_per_second: own.map_or(0.0, |(_, rate)| rate),

@@ -2,7 +2,7 @@
 
 use tidemill_broker_core::{
     RequestError,
-    api::{QueueInfo, WorkReport, failing_to_proto, failures_to_proto},
+    api::{failing_to_proto, failures_to_proto},
     names::topic_name,
 };
 use tidemill_group::{
@@ -51,30 +51,5 @@ pub(crate) fn report_to_proto(r: HandlerReport) -> v1::HandlerReport {
         failures: r.failures.map(failures_to_proto),
         partitions: r.partitions.into_iter().take(MAX_REPORTED_PARTITIONS).map(partition).collect(),
         dead_letter_topic: r.dead_letter_topic.map(|topic| topic.to_string()).unwrap_or_default(),
-    }
-}
-
-pub(crate) fn activity(queue: &QueueInfo, r: WorkReport) -> v1::QueueActivity {
-    let workers = r
-        .workers
-        .into_iter()
-        .map(|w| v1::QueueWorker { name: w.name, failures: w.failures.map(failures_to_proto) });
-    let partitions = r.partitions.into_iter().map(|p| {
-        let (offset, worst) = p.worst_message.unzip();
-        v1::QueuePartitionActivity {
-            worst_position: offset
-                .and_then(|at| queue.position_of(&p.topic, p.partition, at))
-                .unwrap_or_default(),
-            topic: p.topic,
-            partition: p.partition,
-            stalled_ms: p.stalled_ms,
-            worst_message: worst.map(failures_to_proto),
-            worst_offset: offset.unwrap_or(0).cast_signed(),
-        }
-    });
-    v1::QueueActivity {
-        failures: r.failures.map(failures_to_proto),
-        workers: workers.collect(),
-        partitions: partitions.collect(),
     }
 }

@@ -1,6 +1,6 @@
 //! Lists with figures.
 
-use tidemill_broker_core::api::{ListPage, ListQuery, QueueStatistics};
+use tidemill_broker_core::api::{ListPage, ListQuery};
 use tidemill_proto::v1;
 
 use super::count;
@@ -26,23 +26,9 @@ pub(crate) fn groups(page: ListPage<v1::GroupStatistics>) -> v1::ListGroupStatis
     v1::ListGroupStatisticsResponse { groups, summary: Some(summary) }
 }
 
-pub(crate) fn queues(page: ListPage<QueueStatistics>) -> v1::ListQueueStatisticsResponse {
-    let (rows, summary) = split(page);
-    let queues = rows.into_iter().map(|q| v1::QueueStatistics {
-        available: q.stats.map(|s| s.available + s.unread),
-        in_flight: q.stats.map(|s| s.in_flight),
-        delayed: q.stats.map(|s| s.delayed),
-        oldest_ms: q.stats.and_then(|s| s.oldest_ms),
-        dead_lettered: q.stats.map(|s| s.dead_lettered),
-        stored_bytes: q.stored_bytes,
-        written_per_second: q.written_per_second,
-        acknowledged_per_second: q.acknowledged_per_second,
-        paused: q.info.paused,
-        state: q.info.state(q.stats),
-        declared: q.declared.map(Into::into),
-        name: q.info.name,
-    });
-    v1::ListQueueStatisticsResponse { queues: queues.collect(), summary: Some(summary) }
+pub(crate) fn queues(page: ListPage<v1::QueueStatistics>) -> v1::ListQueueStatisticsResponse {
+    let (queues, summary) = split(page);
+    v1::ListQueueStatisticsResponse { queues, summary: Some(summary) }
 }
 
 pub(crate) fn connections(page: ListPage<v1::ClientConnection>) -> v1::ListConnectionsResponse {

@@ -17,7 +17,6 @@ use crate::{
     charged::Charges,
     context,
     convert::{
-        handler,
         messages::status,
         optional, publisher,
         queue::{self, millis},
@@ -185,8 +184,7 @@ impl Queues for QueuesService {
         let work = broker.queues().admin().work_report(&ctx, &r.name).await.map_err(status)?;
         let own_dead_letters =
             broker.queues().admin().count_own_letters(&ctx, &r.name).await.map_err(status)?;
-        let activity = Some(handler::activity(&info, work));
-        reply(Ok(v1::Queue { activity, own_dead_letters, ..queue::queue(info, Some(accounts)) }))
+        reply(Ok(v1::Queue { activity: Some(work), own_dead_letters, ..queue::queue(info, Some(accounts)) }))
     }
 
     async fn count_consumers(

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 use tidemill_queue::{GeneratedName, Options, Sharing, keys};
 use tidemill_types::{GroupConfig, GroupRecord};
 
 use super::QueueAdmin;
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
-    api::{QueueState, WorkReport},
+    api::{QueueInfo, QueueState, WorkReport, failures_to_proto},
     error::RequestError,
     queues::{
         calls::{
@@ -88,7 +89,7 @@ impl QueueAdmin {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
-    ) -> BoxFuture<'a, Result<WorkReport, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::QueueActivity, RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Describe, name)?;
             let queue = self.catalog.find_queue(ctx, name).await?;
@@ -106,7 +107,7 @@ impl QueueAdmin {
                     failures.last_error.clear();
                 }
             }
-            Ok(report)
+            Ok(activity(&queue.info_for(ctx, &self.catalog), report))
         })
     }
 
@@ -142,5 +143,30 @@ impl QueueAdmin {
             queue.record = Arc::new(GroupRecord { name, version, config });
         }
         Ok((queue, inspected))
+    }
+}
+
+fn activity(queue: &QueueInfo, r: WorkReport) -> v1::QueueActivity {
+    let workers = r
+        .workers
+        .into_iter()
+        .map(|w| v1::QueueWorker { name: w.name, failures: w.failures.map(failures_to_proto) });
+    let partitions = r.partitions.into_iter().map(|p| {
+        let (offset, worst) = p.worst_message.unzip();
+        v1::QueuePartitionActivity {
+            worst_position: offset
+                .and_then(|at| queue.position_of(&p.topic, p.partition, at))
+                .unwrap_or_default(),
+            topic: p.topic,
+            partition: p.partition,
+            stalled_ms: p.stalled_ms,
+            worst_message: worst.map(failures_to_proto),
+            worst_offset: offset.unwrap_or(0).cast_signed(),
+        }
+    });
+    v1::QueueActivity {
+        failures: r.failures.map(failures_to_proto),
+        workers: workers.collect(),
+        partitions: partitions.collect(),
     }
 }
