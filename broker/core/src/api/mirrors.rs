@@ -1,4 +1,4 @@
-//! What users ask of mirrors, and the status that they see.
+//! What users ask of mirrors, and what brokers report to each other for a status.
 
 use std::time::Duration;
 
@@ -6,12 +6,10 @@ use serde::{Deserialize, Serialize};
 use tidemill_types::{
     Claim, GroupName, Offset, TopicName,
     meta::Adoption,
-    mirror::{MirrorRecord, MirrorSpec, MirrorState, MirrorTopic, PromotionMode, StopReason},
+    mirror::{MirrorSpec, StopReason},
 };
 
-use super::MissingBroker;
-
-/// The number of problems that a [`MirrorStatus`] lists.
+/// The number of problems that a mirror's status lists.
 pub const MAX_MIRROR_PROBLEMS: usize = 20;
 /// The number of groups, and of topics without a copy, that it lists.
 pub const MAX_MIRROR_NAMES: usize = 2_000;
@@ -150,52 +148,6 @@ pub struct MirrorProblem {
     pub message: String,
 }
 
-/// A lag, coarse enough not to change in a steady state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LagBucket {
-    /// Less than 10 seconds.
-    Seconds,
-    /// Less than 5 minutes.
-    Minutes,
-    /// 5 minutes or more.
-    Longer,
-}
-
-impl LagBucket {
-    /// The bucket of a lag.
-    #[must_use]
-    pub fn of(lag: Duration) -> Self {
-        match lag.as_secs() {
-            ..10 => Self::Seconds,
-            10..300 => Self::Minutes,
-            _ => Self::Longer,
-        }
-    }
-
-    /// Its name in a status.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Seconds => "<10s",
-            Self::Minutes => "<5m",
-            Self::Longer => ">=5m",
-        }
-    }
-}
-
-/// How many of a mirror's topics are in each state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MirrorTopicCounts {
-    /// `Mirroring`.
-    pub mirroring: u32,
-    /// `Stopped`.
-    pub stopped: u32,
-    /// `Promoting`.
-    pub promoting: u32,
-    /// `Promoted`.
-    pub promoted: u32,
-}
-
 /// A partition that follows its source, as its owner reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorPartitionStatus {
@@ -214,50 +166,6 @@ impl MirrorPartitionStatus {
     #[must_use]
     pub fn lag_offsets(&self) -> Option<u64> {
         self.source_end.map(|source| source.0.saturating_sub(self.end.0).max(0).unsigned_abs())
-    }
-}
-
-/// A topic of a mirror.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MirrorTopicStatus {
-    /// Its name.
-    pub name: TopicName,
-    /// Its partition count.
-    pub partition_count: u32,
-    /// Its state, its gaps, and the outcome of its promotion.
-    pub record: MirrorTopic,
-    /// The promotion that is requested, by the desired state or apart from it.
-    pub promotion: Option<PromotionMode>,
-    /// The partitions whose owners have reported, in order. There are none unless the state is `Mirroring`.
-    pub partitions: Vec<MirrorPartitionStatus>,
-    /// The largest lag among them.
-    pub lag: Duration,
-    /// The sum of their lags in offsets.
-    pub lag_offsets: u64,
-}
-
-impl MirrorTopicStatus {
-    /// The mode of a promotion that is requested, has begun or is finished.
-    #[must_use]
-    pub fn promotion_mode(&self) -> Option<PromotionMode> {
-        match &self.record.state {
-            MirrorState::Promoting(mode) => Some(*mode),
-            MirrorState::Promoted(promoted) => Some(promoted.mode),
-            MirrorState::Mirroring | MirrorState::Stopped { .. } => self.promotion,
-        }
-    }
-
-    /// The offsets whose records the source deleted, lost or redrove.
-    #[must_use]
-    pub fn lost_offsets(&self) -> u64 {
-        self.record.lost.iter().map(|lost| lost.count).fold(0, u64::saturating_add)
-    }
-
-    /// The offsets that the source was last known to have beyond the promoted ends, if that is known for every partition.
-    #[must_use]
-    pub fn uncopied_offsets(&self) -> Option<u64> {
-        let MirrorState::Promoted(promoted) = &self.record.state else { return None };
-        promoted.ends.iter().try_fold(0, |sum: u64, end| Some(sum.saturating_add(end.lag?)))
     }
 }
 
@@ -298,60 +206,4 @@ pub struct MirrorGroupStatus {
     pub is_active_at_source: bool,
     /// The topics in which it has offsets at the source, including those that are not copied.
     pub topics: Vec<TopicName>,
-}
-
-/// A mirror with what all brokers know about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MirrorStatus {
-    /// The mirror.
-    pub record: MirrorRecord,
-    /// Its topics, in order of name.
-    pub topics: Vec<MirrorTopicStatus>,
-    /// Their number in each state.
-    pub counts: MirrorTopicCounts,
-    /// Up to [`MAX_MIRROR_NAMES`] selected topics that were never copied. Empty in a list.
-    pub uncopied_topics: Vec<TopicName>,
-    /// Up to [`MAX_MIRROR_NAMES`] groups, those that are copied last. Empty in a list.
-    pub groups: Vec<MirrorGroupStatus>,
-    /// The number of all groups.
-    pub group_count: usize,
-    /// The largest lag of a topic.
-    pub lag: Duration,
-    /// The sum of the topics' lags in offsets.
-    pub lag_offsets: u64,
-    /// Up to [`MAX_MIRROR_PROBLEMS`] problems, some of each kind, the most serious first.
-    pub problems: Vec<MirrorProblem>,
-    /// The number of all problems.
-    pub problem_count: usize,
-    /// Whether the source responds. `None` before the first attempt, and if the mirror does not contact it.
-    pub source_reachable: Option<bool>,
-    /// `Following`, `Failing` or `Finished`, if the source has a schema registry.
-    pub schema_registry: Option<&'static str>,
-    /// Whether every selected topic is copied or promoted as requested. Warnings and lag do not count.
-    pub ready: bool,
-    /// False while a broker has not responded, a partition has no owner, or the mirror has not finished a round since it moved.
-    /// Problems and lag may then be missing. A controller should keep its last status for a while.
-    pub complete: bool,
-    /// The brokers that did not respond.
-    pub missing: Vec<MissingBroker>,
-}
-
-impl MirrorStatus {
-    /// The bucket of [`Self::lag`].
-    #[must_use]
-    pub fn lag_bucket(&self) -> LagBucket {
-        LagBucket::of(self.lag)
-    }
-
-    /// The offsets of all topics whose records the source deleted, lost or redrove.
-    #[must_use]
-    pub fn lost_offsets(&self) -> u64 {
-        self.topics.iter().map(MirrorTopicStatus::lost_offsets).fold(0, u64::saturating_add)
-    }
-
-    /// Whether the lag is at most the mirror's limit.
-    #[must_use]
-    pub fn is_lag_within_limit(&self) -> bool {
-        self.lag <= Duration::from_millis(self.record.spec.max_lag_ms)
-    }
 }

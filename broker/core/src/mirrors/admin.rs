@@ -1,10 +1,11 @@
 //! Creates, changes and deletes mirrors, and requests promotions and resyncs.
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode, Subcode, TopicName,
     meta::{ControlAction, ControlReply, TopicDone},
-    mirror::{MirrorApplied, MirrorChange, MirrorResync, PromotionMode, check_mirror_name, check_patterns},
+    mirror::{MirrorChange, MirrorResync, PromotionMode, check_mirror_name, check_patterns},
     user::NamePattern,
 };
 
@@ -31,8 +32,8 @@ pub(super) fn is_named(patterns: &[NamePattern], topic: &TopicName) -> bool {
 }
 
 /// Names a topic in an error, if the caller may describe it.
-pub(super) fn mention(ctx: &RequestContext, topic: &TopicName) -> String {
-    let is_visible = may_describe(ctx, Resource::Topic(topic.as_str()));
+pub(super) fn mention(ctx: &RequestContext, topic: &str) -> String {
+    let is_visible = may_describe(ctx, Resource::Topic(topic));
     if is_visible { format!("topic {topic}") } else { "one of the topics".to_owned() }
 }
 
@@ -45,14 +46,18 @@ impl Mirrors {
         &'a self,
         ctx: &'a RequestContext,
         request: ApplyMirror,
-    ) -> BoxFuture<'a, Result<MirrorApplied, RequestError>> {
+    ) -> BoxFuture<'a, Result<v1::ApplyMirrorResponse, RequestError>> {
         Box::pin(async move {
             let ApplyMirror { name, spec, claim, adoption, dry_run } = request;
             admit(ctx, &name)?;
             spec.check()?;
             let change = MirrorChange::Put { spec: Box::new(spec), claim, adoption };
             match self.change(ctx, ("apply", &name), change, dry_run).await? {
-                ControlReply::Mirror(applied) => Ok(*applied),
+                ControlReply::Mirror(applied) => Ok(v1::ApplyMirrorResponse {
+                    mirror: Some(v1::Mirror::from(&applied.mirror)),
+                    created: applied.done == TopicDone::Created,
+                    changed: applied.done != TopicDone::Unchanged,
+                }),
                 _ => Err(RequestError::unexpected_response("apply a mirror")),
             }
         })
@@ -132,8 +137,11 @@ impl Mirrors {
     ) -> Result<(), RequestError> {
         // It also counts the topics that the caller may not describe.
         let system = RequestContext::system(ctx.deadline);
-        let uncopied = self.describe_mirror(&system, name).await?.uncopied_topics;
-        let Some(topic) = uncopied.iter().find(|topic| is_named(topics, topic)) else { return Ok(()) };
+        let uncopied = self.describe_mirror(&system, name, false).await?.uncopied_topics;
+        let Some(topic) = uncopied.iter().find(|topic| topics.iter().any(|pattern| pattern.matches(topic)))
+        else {
+            return Ok(());
+        };
         let topic = mention(ctx, topic);
         Err(RequestError::new(ErrorCode::WrongState, format!("cannot promote {topic}: {NEVER_COPIED}")))
     }

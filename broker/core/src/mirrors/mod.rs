@@ -27,6 +27,7 @@ mod positions;
 mod promoted;
 mod promotion;
 mod registry;
+mod replies;
 mod reverts;
 mod schema_gate;
 mod settings;

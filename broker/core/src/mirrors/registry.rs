@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode,
     mirror::{MirrorRecord, MirrorState, PromotionMode},
@@ -16,7 +17,7 @@ use super::{MirrorJob, Mirrors, lead::problem, round_context, table::Table};
 use crate::{
     access::{RequestContext, Work},
     api::{
-        MAX_MIRROR_PROBLEMS, MirrorProblem, MirrorProblemKind as Kind, MirrorTopicStatus,
+        MAX_MIRROR_PROBLEMS, MirrorProblem, MirrorProblemKind as Kind,
         schema_import::{ImportMode, ImportProblem, RESERVED_IDS, RegistrySnapshot, SchemaDuty},
         schemas::WhichSchema,
     },
@@ -152,11 +153,11 @@ impl Mirrors {
         &self,
         table: &Table,
         mirror: &MirrorRecord,
-        topics: &[MirrorTopicStatus],
+        topics: &[v1::MirrorTopic],
         problems: &mut Vec<MirrorProblem>,
     ) -> Option<&'static str> {
         self.registry_of(mirror)?;
-        if topics.iter().any(|topic| topic.promotion_mode() == Some(PromotionMode::Forced)) {
+        if topics.iter().any(|topic| topic.promotion == PromotionMode::Forced.name()) {
             let why = "a forced promotion can miss the newest schemas; once the source's registry responds, run `tidemill schema import`";
             problems.push(problem(Kind::SchemasIncomplete, None, why));
         }

@@ -82,7 +82,7 @@ impl Mirrors {
         let table = self.read_table(ctx).await?;
         for found in self.revert_problems(ctx, &table, name).await? {
             if let Some(topic) = found.topic.filter(|topic| is_named(patterns, topic)) {
-                let why = format!("cannot promote {}: {}", mention(ctx, &topic), found.message);
+                let why = format!("cannot promote {}: {}", mention(ctx, topic.as_str()), found.message);
                 return Err(RequestError::new(ErrorCode::WrongState, why));
             }
         }

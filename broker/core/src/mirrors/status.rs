@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tidemill_partition_log::WriteMode;
+use tidemill_proto::v1;
 use tidemill_types::{
     TopicId, TopicName, Version,
     mirror::{self, MirrorRecord, MirrorState, PromotionMode},
@@ -17,14 +18,12 @@ use super::{
     cutover::WAITS_FOR_OTHERS,
     details::{Details, keep_some_of_each_kind},
     lead::problem,
+    replies,
     table::{OwnTopic, Table},
 };
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, may_describe},
-    api::{
-        MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind, MirrorStatus, MirrorTopicCounts,
-        MirrorTopicStatus, MissingBroker,
-    },
+    api::{MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind},
     error::RequestError,
     routing::Target,
 };
@@ -56,22 +55,23 @@ struct Gathered {
     partitions: BTreeMap<TopicId, BTreeMap<u32, (MirrorPartitionStatus, Option<String>)>>,
     leads: BTreeMap<String, LeadReport>,
     details: BTreeMap<String, Details>,
-    missing: Vec<MissingBroker>,
+    missing: Vec<v1::MissingBroker>,
 }
 
 impl Mirrors {
-    /// The status of all mirrors, in order of name.
+    /// The status of all mirrors, in order of name, without their topics and groups.
     ///
     /// # Errors
     /// The request is not authorized, or the quorum is unavailable.
     pub fn list_mirrors<'a>(
         &'a self,
         ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Vec<MirrorStatus>, RequestError>> {
-        Box::pin(self.statuses(ctx, None))
+    ) -> BoxFuture<'a, Result<Vec<v1::MirrorStatus>, RequestError>> {
+        Box::pin(self.statuses(ctx, None, true))
     }
 
     /// The status of one mirror. Once it shows a topic as promoted, every broker that is not `missing` accepts writes to it.
+    /// A `summary` has no topics and groups.
     ///
     /// # Errors
     /// `UNKNOWN_MIRROR`, or as [`Self::list_mirrors`].
@@ -79,17 +79,19 @@ impl Mirrors {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
-    ) -> BoxFuture<'a, Result<MirrorStatus, RequestError>> {
-        Box::pin(
-            async move { self.statuses(ctx, Some(name)).await?.pop().ok_or_else(|| unknown_mirror(name)) },
-        )
+        summary: bool,
+    ) -> BoxFuture<'a, Result<v1::MirrorStatus, RequestError>> {
+        Box::pin(async move {
+            self.statuses(ctx, Some(name), summary).await?.pop().ok_or_else(|| unknown_mirror(name))
+        })
     }
 
     async fn statuses(
         &self,
         ctx: &RequestContext,
         name: Option<&str>,
-    ) -> Result<Vec<MirrorStatus>, RequestError> {
+        summary: bool,
+    ) -> Result<Vec<v1::MirrorStatus>, RequestError> {
         authorize(ctx, Permission::Describe, Resource::Cluster)?;
         let (table, mut wanted, mut all) = (self.read_table(ctx).await?, Vec::new(), Vec::new());
         wanted.extend(
@@ -102,9 +104,10 @@ impl Mirrors {
         let gathered = Box::pin(self.gather(ctx, name)).await;
         for mirror in wanted {
             let reverts = Box::pin(self.revert_problems(ctx, &table, &mirror.name)).await?;
-            let mut status = self.status(&table, &mirror, &gathered, reverts);
-            redact(ctx, &mut status);
-            keep_some_of_each_kind(&mut status.problems);
+            let mut status = self.status(ctx, &table, &mirror, &gathered, reverts);
+            if summary {
+                (status.topics, status.groups, status.uncopied_topics) = (Vec::new(), Vec::new(), Vec::new());
+            }
             all.push(status);
         }
         Ok(all)
@@ -132,7 +135,7 @@ impl Mirrors {
                     }
                     gathered.leads.extend(report.leads.into_iter().map(|lead| (lead.mirror.clone(), lead)));
                 }
-                Err(error) => gathered.missing.push(MissingBroker { name, reason: error.to_string() }),
+                Err(error) => gathered.missing.push(v1::MissingBroker { name, reason: error.to_string() }),
             }
         }
         gathered
@@ -216,15 +219,16 @@ impl Mirrors {
 
     fn status(
         &self,
+        ctx: &RequestContext,
         table: &Table,
         mirror: &MirrorRecord,
         gathered: &Gathered,
         mut problems: Vec<MirrorProblem>,
-    ) -> MirrorStatus {
+    ) -> v1::MirrorStatus {
         let lead = gathered.leads.get(&mirror.name);
         problems.extend(lead.into_iter().flat_map(|lead| lead.problems.clone()));
         let (mut counts, mut topics, mut has_all_partitions) =
-            (MirrorTopicCounts::default(), Vec::new(), true);
+            (v1::MirrorTopicCounts::default(), Vec::new(), true);
         for topic in self.topics_of(table, &mirror.name) {
             *match topic.copy.state {
                 MirrorState::Mirroring => &mut counts.mirroring,
@@ -235,21 +239,12 @@ impl Mirrors {
             let is_mirroring = topic.copy.state == MirrorState::Mirroring;
             let reported = gathered.partitions.get(&topic.record.id).filter(|_| is_mirroring);
             let reported = || reported.into_iter().flat_map(BTreeMap::values);
-            let partitions: Vec<MirrorPartitionStatus> = reported().map(|(status, _)| *status).collect();
-            has_all_partitions &= !is_mirroring || partitions.len() == topic.record.partitions as usize;
+            let reply = replies::topic(mirror, &topic, reported().map(|(status, _)| status));
+            has_all_partitions &= !is_mirroring || reply.partitions.len() == topic.record.partitions as usize;
             let error = reported().find_map(|(_, error)| error.as_deref());
             problems.extend(error.map(|why| problem(Kind::CopyFailed, Some(&topic.record.name), why)));
             add_topic_problems(mirror, &topic, lead, &mut problems);
-            let offsets = partitions.iter().filter_map(MirrorPartitionStatus::lag_offsets);
-            topics.push(MirrorTopicStatus {
-                name: topic.record.name.clone(),
-                partition_count: topic.record.partitions,
-                promotion: mirror.promotion_of(&topic.record.name, &topic.copy),
-                record: mirror::MirrorTopic::clone(&topic.copy),
-                lag: partitions.iter().map(|partition| partition.lag).max().unwrap_or_default(),
-                lag_offsets: offsets.fold(0, u64::saturating_add),
-                partitions,
-            });
+            topics.push(reply);
         }
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         for (topic, _) in &mirror.resyncing {
@@ -277,23 +272,32 @@ impl Mirrors {
                 || (is_finished
                     && matches!(kind, Kind::SourceUnreachable | Kind::SourceTooOld | Kind::OffsetsNotCopied))
         };
-        let details = gathered.details.get(&mirror.name).cloned().unwrap_or_default();
-        MirrorStatus {
-            groups: details.groups,
-            group_count: details.group_count,
-            uncopied_topics: details.uncopied,
-            record: mirror.clone(),
-            counts,
-            lag: topics.iter().map(|topic| topic.lag).max().unwrap_or_default(),
-            lag_offsets: topics.iter().map(|topic| topic.lag_offsets).fold(0, u64::saturating_add),
-            topics,
-            problem_count: problems.len(),
-            source_reachable: contact.map(Result::is_ok),
-            schema_registry,
-            ready: complete && problems.iter().all(|problem| is_harmless(problem.kind)),
-            problems,
+        let ready = complete && problems.iter().all(|problem| is_harmless(problem.kind));
+        let lag_ms = topics.iter().map(|topic| topic.lag_ms).max().unwrap_or_default();
+        let lag_offsets = topics.iter().map(|topic| topic.lag_offsets).fold(0, u64::saturating_add);
+        let problem_count = u32::try_from(problems.len()).unwrap_or(u32::MAX);
+        let mut details = gathered.details.get(&mirror.name).cloned().unwrap_or_default();
+        redact(ctx, &mut topics, &mut details, &mut problems);
+        keep_some_of_each_kind(&mut problems);
+        v1::MirrorStatus {
+            mirror: Some(v1::Mirror::from(mirror)),
+            ready,
             complete,
+            source_reachable: contact.map(Result::is_ok),
+            counts: Some(counts),
+            lag_ms,
+            lag_offsets,
+            lag_bucket: replies::lag_bucket(lag_ms).to_owned(),
+            lag_within_limit: lag_ms <= mirror.spec.max_lag_ms,
+            lost_offsets: topics.iter().map(|topic| topic.lost_offsets).fold(0, u64::saturating_add),
+            problems: problems.into_iter().map(replies::problem).collect(),
+            problem_count,
             missing: gathered.missing.clone(),
+            topics,
+            groups: details.groups.iter().map(replies::group).collect(),
+            group_count: u32::try_from(details.group_count).unwrap_or(u32::MAX),
+            uncopied_topics: details.uncopied.iter().map(ToString::to_string).collect(),
+            schema_registry: schema_registry.unwrap_or_default().to_owned(),
         }
     }
 }
@@ -348,16 +352,21 @@ fn add_topic_problems(
 }
 
 /// Removes the names that the caller may not describe. A grant on the cluster need not extend to its topics and groups.
-fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
+fn redact(
+    ctx: &RequestContext,
+    topics: &mut Vec<v1::MirrorTopic>,
+    details: &mut Details,
+    problems: &mut Vec<MirrorProblem>,
+) {
     let shows = |topic: &TopicName| may_describe(ctx, Resource::Topic(topic.as_str()));
-    status.topics.retain(|topic| shows(&topic.name));
-    status.uncopied_topics.retain(shows);
-    status.groups.retain_mut(|group| {
+    topics.retain(|topic| may_describe(ctx, Resource::Topic(&topic.name)));
+    details.uncopied.retain(shows);
+    details.groups.retain_mut(|group| {
         group.topics.retain(shows);
         may_describe(ctx, Resource::Group(group.name.as_str()))
     });
     let shows_groups = ctx.may_describe_all(Resource::Group(""));
-    status.problems.retain(|problem| {
+    problems.retain(|problem| {
         let may_name_group = matches!(
             problem.kind,
             Kind::OffsetsNotCopied

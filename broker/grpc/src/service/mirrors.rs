@@ -15,24 +15,21 @@ pub(crate) struct MirrorsService(pub(crate) BrokerSlot);
 impl Mirrors for MirrorsService {
     async fn apply_mirror(&self, request: Request<v1::ApplyMirrorRequest>) -> Reply<v1::ApplyMirrorResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let application = mirror::application(r)?;
-            Ok(mirror::applied(&broker.mirrors().apply_mirror(&ctx, application).await?))
+            broker.mirrors().apply_mirror(&ctx, mirror::application(r)?).await
         })
         .await
     }
 
     async fn describe_mirror(&self, request: Request<v1::DescribeMirrorRequest>) -> Reply<v1::MirrorStatus> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let status = broker.mirrors().describe_mirror(&ctx, &r.name).await?;
-            Ok(if r.summary { mirror::summary(&status) } else { mirror::status(&status) })
+            broker.mirrors().describe_mirror(&ctx, &r.name, r.summary).await
         })
         .await
     }
 
     async fn list_mirrors(&self, request: Request<v1::ListMirrorsRequest>) -> Reply<v1::ListMirrorsResponse> {
         call_admin_list(&self.0, request, object_list_bytes, |broker, ctx, _| async move {
-            let all = broker.mirrors().list_mirrors(&ctx).await?;
-            Ok(v1::ListMirrorsResponse { mirrors: all.iter().map(mirror::summary).collect() })
+            Ok(v1::ListMirrorsResponse { mirrors: broker.mirrors().list_mirrors(&ctx).await? })
         })
         .await
     }

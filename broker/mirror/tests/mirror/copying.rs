@@ -49,7 +49,7 @@ fn records_keep_their_offsets_and_topics_and_groups_follow_the_source() {
     assert_eq!(new.read("orders", 1), old.read("orders", 1));
     becomes(&5, || new.log_start("orders", 0));
     becomes(&Some("172800000".to_owned()), || new.config("orders", "retention.ms"));
-    west.status(|status| (status.ready && status.lag.is_zero()).then_some(()));
+    west.status(|status| (status.ready && status.lag_ms == 0).then_some(()));
 }
 
 #[test]
@@ -91,8 +91,7 @@ fn records_that_the_source_deletes_before_they_are_copied_are_counted() {
     west.caught_up("orders", &[4]);
     becomes(&3, || new.log_start("orders", 0));
     assert_eq!(new.values("orders"), "3:b");
-    let lost = west.status(|status| status.topics.first()?.record.lost.first().copied());
-    assert_eq!((lost.partition, lost.count), (0, 2));
+    assert_eq!(west.status(|status| Some(status.lost_offsets).filter(|&lost| lost > 0)), 2);
     west.problem(MirrorProblemKind::RecordsLost, "");
 }
 
@@ -108,7 +107,7 @@ fn a_deleted_topic_stops_alone_and_a_resync_copies_its_successor() {
     west.caught_up("orders", &[1]);
 
     old.delete("orders");
-    assert_eq!(west.stopped("orders").0, StopReason::SourceDeleted);
+    assert_eq!(west.stopped("orders").0, StopReason::SourceDeleted.name());
     assert_eq!(old.topics(), ["other"], "asking for the topic has not created it");
     assert_eq!(old.write("other", 0, &["b"]), Ok(1));
     west.caught_up("other", &[2]);

@@ -36,7 +36,7 @@ fn mirrored() -> (Cluster, Cluster) {
 }
 
 fn group_becomes(cluster: &Cluster, name: &str, state: MirrorGroupState) {
-    cluster.status(|s| s.groups.iter().any(|g| g.name.as_str() == name && g.state == state).then_some(()));
+    cluster.status(|s| s.groups.iter().any(|g| g.name == name && g.state == state.name()).then_some(()));
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn a_topic_that_is_ready_waits_for_the_others_and_is_cancelled_with_them() {
     request(&west, "*", PLANNED).unwrap();
     west.problem(Kind::PromotionBlocked, OTHERS);
     request(&west, "in", None).unwrap();
-    assert!(west.status(|s| Some(s.topics.iter().all(|t| t.promotion_mode().is_none()))));
+    assert!(west.status(|s| Some(s.topics.iter().all(|t| t.promotion.is_empty()))));
 
     request(&west, "*", PLANNED).unwrap();
     assert_eq!(east.kafka().write("out", 0, &["result"]), Ok(3));
@@ -87,7 +87,7 @@ fn a_named_group_is_reported_until_the_source_has_it() {
     west.problem(Kind::GroupNotFound, "billing");
     east.kafka().commit("billing", "in", 1);
     becomes(&(2, false), || {
-        west.status(|s| Some((s.group_count, s.problems.iter().any(|p| p.kind == Kind::GroupNotFound))))
+        west.status(|s| Some((s.group_count, s.problems.iter().any(|p| p.reason == "GroupNotFound"))))
     });
 }
 
@@ -99,7 +99,7 @@ fn a_topic_that_was_never_copied_prevents_the_promotion_and_a_deleted_one_does_n
         assert_eq!(cluster.kafka().write("taken", 0, &["a"]), Ok(0));
     }
     east.kafka().delete("out");
-    assert_eq!(west.stopped("out").0, StopReason::SourceDeleted);
+    assert_eq!(west.stopped("out").0, StopReason::SourceDeleted.name());
     west.problem(Kind::TopicExists, "");
     assert_eq!(request(&west, "*", PLANNED).unwrap_err().code(), ErrorCode::WrongState);
     west.apply(promoting(PromotionMode::Planned));

@@ -49,13 +49,13 @@ fn each_fault_stops_only_its_own_topic_until_the_cluster_is_replaced() {
         ("corrupt", StopReason::UnsupportedBatch, "offset 3", "0:a 1:b 2:c"),
     ] {
         let stopped = cluster.stopped(name);
-        assert!(stopped.0 == reason && stopped.1.contains(detail), "{name}: {stopped:?}");
+        assert!(stopped.0 == reason.name() && stopped.1.contains(detail), "{name}: {stopped:?}");
         becomes(&values.to_owned(), || reader.values(name));
     }
     cluster.caught_up("elected", &[3]);
 
     kafka.script().cluster = "second".to_owned();
-    assert_eq!(cluster.stopped("elected").0, StopReason::SourceChanged);
+    assert_eq!(cluster.stopped("elected").0, StopReason::SourceChanged.name());
 }
 
 #[test]

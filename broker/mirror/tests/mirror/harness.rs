@@ -9,14 +9,15 @@ use std::{
 use tidemill_broker::BrokerConfig;
 use tidemill_broker_core::{
     SourceConfig,
-    api::{ApplyMirror, ExpiredProducer, MirrorProblemKind, MirrorStatus, Payload, ProduceRequest},
+    api::{ApplyMirror, ExpiredProducer, MirrorProblemKind, Payload, ProduceRequest},
 };
 use tidemill_mirror::Timing;
+use tidemill_proto::v1;
 use tidemill_runtime::net;
 use tidemill_types::{
     Epoch,
     meta::Adoption,
-    mirror::{MirrorPromotion, MirrorSpec, MirrorState, PromotionMode, StopReason},
+    mirror::{MirrorPromotion, MirrorSpec, PromotionMode},
     user::NamePattern,
 };
 use tokio::runtime::Runtime;
@@ -153,48 +154,43 @@ impl Cluster {
     }
 
     /// Waits for a status in which `find` finds something.
-    pub(crate) fn status<T>(&self, find: impl Fn(&MirrorStatus) -> Option<T>) -> T {
+    pub(crate) fn status<T>(&self, find: impl Fn(&v1::MirrorStatus) -> Option<T>) -> T {
         eventually(|| {
             let status = self
-                .run(self.core.mirrors().describe_mirror(&self.ctx, MIRROR))
+                .run(self.core.mirrors().describe_mirror(&self.ctx, MIRROR, false))
                 .map_err(|e| e.to_string())?;
             find(&status).ok_or_else(|| format!("{status:#?}"))
         })
     }
 
-    /// Waits until the state of `topic` is one in which `find` finds something.
-    pub(crate) fn state<T>(&self, topic: &str, find: impl Fn(&MirrorState) -> Option<T>) -> T {
-        self.status(|status| find(&status.topics.iter().find(|t| t.name.as_str() == topic)?.record.state))
-    }
-
-    /// Waits until `topic` has stopped, and returns why.
-    pub(crate) fn stopped(&self, topic: &str) -> (StopReason, String) {
-        self.state(topic, |state| match state {
-            MirrorState::Stopped { reason, detail } => Some((*reason, detail.clone())),
-            _ => None,
+    /// Waits until `topic` has stopped, and returns the reason and the message of its problem.
+    pub(crate) fn stopped(&self, topic: &str) -> (String, String) {
+        self.status(|status| {
+            let reason = &in_state(status, topic, "Stopped")?.reason;
+            let problem = status.problems.iter().find(|p| p.topic == topic && p.reason == *reason)?;
+            Some((reason.clone(), problem.message.clone()))
         })
     }
 
     /// Waits until `topic` is promoted, and returns its ends.
     pub(crate) fn promoted(&self, topic: &str) -> Vec<i64> {
-        self.state(topic, |state| match state {
-            MirrorState::Promoted(promoted) => Some(promoted.ends.iter().map(|end| end.end.0).collect()),
-            _ => None,
+        self.status(|status| {
+            Some(in_state(status, topic, "Promoted")?.partitions.iter().map(|p| p.end).collect())
         })
     }
 
     /// Waits for a problem of this kind whose message contains `text`.
     pub(crate) fn problem(&self, kind: MirrorProblemKind, text: &str) {
         self.status(|status| {
-            status.problems.iter().any(|p| p.kind == kind && p.message.contains(text)).then_some(())
+            status.problems.iter().any(|p| p.reason == kind.name() && p.message.contains(text)).then_some(())
         });
     }
 
     /// Waits until the partitions of `topic` end at these offsets, and the mirror knows that the source does too.
     pub(crate) fn caught_up(&self, topic: &str, ends: &[i64]) {
         self.status(|status| {
-            let partitions = &status.topics.iter().find(|t| t.name.as_str() == topic)?.partitions;
-            let current = partitions.iter().filter(|p| p.source_end == Some(p.end)).map(|p| p.end.0);
+            let partitions = &in_state(status, topic, "Mirroring")?.partitions;
+            let current = partitions.iter().filter(|p| p.lag_offsets == Some(0)).map(|p| p.end);
             current.eq(ends.iter().copied()).then_some(())
         });
     }
@@ -204,6 +200,10 @@ impl Cluster {
         let value = series(&self.metrics, |line| line.starts_with(name));
         value.unwrap_or_else(|| panic!("no series {name}")).parse().unwrap()
     }
+}
+
+fn in_state<'a>(status: &'a v1::MirrorStatus, topic: &str, state: &str) -> Option<&'a v1::MirrorTopic> {
+    status.topics.iter().find(|t| t.name == topic && t.state == state)
 }
 
 /// Tries again until it succeeds.

@@ -73,7 +73,7 @@ fn a_topic_without_an_id_stops_if_it_returns_with_other_records() {
         topic.push("c");
         topic.epoch += 1;
     });
-    assert_eq!(cluster.stopped("recreated").0, StopReason::SourceRecreated);
+    assert_eq!(cluster.stopped("recreated").0, StopReason::SourceRecreated.name());
     assert_eq!(cluster.kafka().values("recreated"), "0:a 1:b");
     cluster.caught_up("restarted", &[3]);
 }
@@ -84,6 +84,6 @@ fn a_topic_with_a_reserved_name_is_listed_and_the_mirror_is_ready() {
     let cluster = Site::new().start(vec![source(PEER, kafka.address)]);
     cluster.apply(everything());
     let problems = cluster.status(|status| status.ready.then(|| status.problems.clone()));
-    let listed: Vec<_> = problems.iter().map(|p| (p.kind, p.topic.as_ref().unwrap().as_str())).collect();
-    assert_eq!(listed, [(MirrorProblemKind::TopicSkipped, "__connect_offsets")]);
+    let listed: Vec<_> = problems.iter().map(|p| (p.reason.as_str(), p.topic.as_str())).collect();
+    assert_eq!(listed, [("TopicSkipped", "__connect_offsets")]);
 }

@@ -51,7 +51,7 @@ fn a_redriven_message_is_counted_and_holds_up_the_promotion_until_its_queue_has_
 
     west.apply(promoting(PromotionMode::Planned));
     west.caught_up("work", &[3]);
-    assert_eq!(west.status(|status| status.topics.first()?.record.lost.first().copied()).count, 1);
+    assert_eq!(west.status(|status| Some(status.lost_offsets).filter(|&lost| lost > 0)), 1);
     west.problem(MirrorProblemKind::PromotionBlocked, "queue jobs has not reached offset 2");
     old.start_queue("jobs", "work", 2);
     assert_eq!(west.promoted("work"), [3]);

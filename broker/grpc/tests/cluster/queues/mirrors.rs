@@ -3,19 +3,17 @@
 use std::collections::HashMap;
 
 use tidemill_broker_core::api::{
-    ApplyMirror, CommitRequest, CopyProgress, MirrorProblemKind, MirrorStatus, MirrorWork, MirroredPartition,
-    PartitionRef, Runs, SourceGroup, SourceOffset, SourcePositions, SourceSetting, SourceTopic, SourceTopics,
+    ApplyMirror, CommitRequest, CopyProgress, MirrorWork, MirroredPartition, PartitionRef, Runs, SourceGroup,
+    SourceOffset, SourcePositions, SourceSetting, SourceTopic, SourceTopics,
 };
 use tidemill_group::Committed;
 use tidemill_partition_log::MirroredAppend;
+use tidemill_proto::v1;
 use tidemill_record::{Batch, BatchHeader};
 use tidemill_types::{
     GroupName, Offset, TopicName,
-    meta::Adoption,
-    mirror::{
-        Backlog, MIRROR_DIGEST, MirrorResync, MirrorSpec, MirrorState, Promoted, PromotedEnd, PromotionMode,
-        READ_ONLY, StopReason,
-    },
+    meta::{Adoption, ControlAnswer, ControlQuery},
+    mirror::{Backlog, MIRROR_DIGEST, MirrorResync, MirrorSpec, MirrorState, PromotionMode, READ_ONLY},
     user::NamePattern,
 };
 use tokio::time::Instant;
@@ -116,12 +114,12 @@ impl<'a> Mirror<'a> {
         .await;
     }
 
-    async fn status(&self) -> MirrorStatus {
-        self.0[0].core.mirrors().describe_mirror(&ctx(), "m").await.unwrap()
+    async fn status(&self) -> v1::MirrorStatus {
+        self.0[0].core.mirrors().describe_mirror(&ctx(), "m", false).await.unwrap()
     }
 
-    async fn problems(&self) -> Vec<(MirrorProblemKind, String)> {
-        self.status().await.problems.into_iter().map(|problem| (problem.kind, problem.message)).collect()
+    async fn problems(&self) -> Vec<(String, String)> {
+        self.status().await.problems.into_iter().map(|problem| (problem.reason, problem.message)).collect()
     }
 
     async fn request(&self, topic: &str, mode: PromotionMode) {
@@ -133,18 +131,19 @@ impl<'a> Mirror<'a> {
             .unwrap();
     }
 
-    async fn state(&self, topic: &str) -> MirrorState {
-        self.status().await.topics.into_iter().find(|t| t.name.as_str() == topic).unwrap().record.state
+    async fn topic(&self, topic: &str) -> v1::MirrorTopic {
+        self.status().await.topics.into_iter().find(|t| t.name == topic).unwrap()
     }
 
-    async fn promoted(&self, topic: &str) -> Promoted {
+    /// Waits for a promotion, and returns the end and the lag of each partition.
+    async fn promoted(&self, topic: &str) -> Vec<(i64, Option<u64>)> {
         eventually("a promotion", async || {
             let status = self.status().await;
-            let topic = status.topics.into_iter().find(|t| t.name.as_str() == topic)?;
-            match topic.record.state {
-                MirrorState::Promoted(promoted) if status.missing.is_empty() => Some(promoted),
-                _ => None,
-            }
+            let topic = status.topics.iter().find(|t| t.name == topic && t.state == "Promoted")?;
+            status
+                .missing
+                .is_empty()
+                .then(|| topic.partitions.iter().map(|p| (p.end, p.lag_offsets)).collect())
         })
         .await
     }
@@ -191,10 +190,7 @@ async fn a_planned_promotion_names_its_blockers_and_hands_over_groups_and_queues
         eventually(text, async || {
             mirror.follow_positions(groups, 3, start + Duration::from_secs(seconds)).await;
             let problems = mirror.problems().await;
-            problems
-                .iter()
-                .any(|(kind, why)| *kind == MirrorProblemKind::PromotionBlocked && why.contains(text))
-                .then_some(())
+            problems.iter().any(|(kind, why)| kind == "PromotionBlocked" && why.contains(text)).then_some(())
         })
         .await;
     };
@@ -204,11 +200,11 @@ async fn a_planned_promotion_names_its_blockers_and_hands_over_groups_and_queues
     blocked(&[position("other", true, 2)], 10, "queue other").await;
     eventually("the promotion's start", async || {
         mirror.follow_positions(&groups, 3, start + Duration::from_secs(10)).await;
-        mirror.state("q").await.has_left_source().then_some(())
+        matches!(mirror.topic("q").await.state.as_str(), "Promoting" | "Promoted").then_some(())
     })
     .await;
 
-    assert_eq!(mirror.promoted("q").await.ends, [PromotedEnd { end: Offset(3), lag: Some(0) }]);
+    assert_eq!(mirror.promoted("q").await, [(3, Some(0))]);
     produce(&node).await.unwrap();
     assert_eq!(node.committed_in_q("g").await, Some(2));
     assert_eq!(bodies(&[node.next("q").await]), ["r-2"]);
@@ -231,15 +227,15 @@ async fn every_broker_reports_its_lag_and_a_forced_promotion_needs_no_source() {
         }
         let status = mirror.status().await;
         let topic = status.topics.last()?;
-        (topic.partitions.len() == 4 && topic.lag_offsets == 17 && topic.lag.is_zero()).then_some(())
+        (topic.partitions.len() == 4 && topic.lag_offsets == 17 && topic.lag_ms == 0).then_some(())
     })
     .await;
 
     mirror.request("q", PromotionMode::Forced).await;
-    let ends: Vec<i64> = mirror.promoted("q").await.ends.iter().map(|partition| partition.end.0).collect();
+    let ends: Vec<i64> = mirror.promoted("q").await.iter().map(|(end, _)| *end).collect();
     assert_eq!(ends, [0, 3, 0, 0]);
     assert!(pair.b.core.mirrors().delete_mirror(&ctx(), "m", None).await.unwrap());
-    assert_eq!(subcode(pair.b.core.mirrors().describe_mirror(&ctx(), "m").await), "UNKNOWN_MIRROR");
+    assert_eq!(subcode(pair.b.core.mirrors().describe_mirror(&ctx(), "m", false).await), "UNKNOWN_MIRROR");
     pair.b.core.queues().admin().create_queue(&ctx(), spec("other", &[])).await.unwrap();
     let sent = pair.b.core.queues().sends().send_messages(&ctx(), "other", vec![message("early")]).await;
     assert_eq!(subcode(sent.and_then(|mut each| each.remove(0))), "TOPIC_READ_ONLY");
@@ -287,18 +283,15 @@ async fn a_replaced_source_stops_the_topics_until_a_resync_accepts_it() {
     mirror.copy("q", 0, 3).await;
     let status =
         eventually("readiness", async || Some(mirror.status().await).filter(|status| status.ready)).await;
-    let kinds: Vec<_> = status.problems.iter().map(|problem| problem.kind).collect();
-    assert_eq!((kinds, status.source_reachable), (vec![MirrorProblemKind::SettingsSkipped], Some(true)));
-    assert_eq!(status.problems[0].topic, Some(topic_name("q")));
+    let kinds: Vec<_> = status.problems.iter().map(|problem| problem.reason.as_str()).collect();
+    assert_eq!((kinds, status.source_reachable), (vec!["SettingsSkipped"], Some(true)));
+    assert_eq!(status.problems[0].topic, "q");
 
     let replaced = [source_topic("q", 1, &[]), source_topic("new", 1, &[])];
     mirror.follow_topics("west", &replaced).await;
     let status = mirror.status().await;
-    assert_eq!((status.ready, status.topics.len(), status.counts.stopped), (false, 1, 1));
-    assert!(matches!(
-        mirror.state("q").await,
-        MirrorState::Stopped { reason: StopReason::SourceChanged, .. }
-    ));
+    assert_eq!((status.ready, status.topics.len(), status.counts.unwrap().stopped), (false, 1, 1));
+    assert_eq!(mirror.topic("q").await.reason, "SourceChanged");
 
     for is_new in [true, false] {
         let resync = MirrorResync { id: "1".into(), topics: vec![topic_name("q")] };
@@ -308,7 +301,7 @@ async fn a_replaced_source_stops_the_topics_until_a_resync_accepts_it() {
     let status =
         eventually("readiness", async || Some(mirror.status().await).filter(|status| status.ready)).await;
     let topics: Vec<_> =
-        status.topics.iter().map(|t| (t.name.as_str(), t.partition_count, t.partitions[0].end.0)).collect();
+        status.topics.iter().map(|t| (t.name.as_str(), t.partition_count, t.partitions[0].end)).collect();
     assert_eq!(topics, [("new", 1, 0), ("q", 1, 0)]);
     node.kill().await;
     cluster.stop().await;
@@ -343,12 +336,19 @@ async fn a_failback_adopts_a_topic_with_the_digest_and_replaces_its_offsets() {
     mirror.follow_topics("east", &[SourceTopic { id: Some(id), ..source_topic("twin", 1, &[]) }]).await;
     mirror.copy("twin", 0, 3).await;
     mirror.request("twin", PromotionMode::Forced).await;
-    let digest = mirror.promoted("twin").await.digest.unwrap();
+    mirror.promoted("twin").await;
+    let stored =
+        cluster.client.control_query(ControlQuery::Mirrors { after: None, unless_version: None }).await;
+    let Ok((ControlAnswer::Mirrors(page), _)) = stored else { panic!("no mirrors") };
+    let digest = page.topics.into_iter().find_map(|topic| match topic.state {
+        MirrorState::Promoted(promoted) => promoted.digest,
+        _ => None,
+    });
+    let digest = digest.unwrap();
 
     eventually("a divergence", async || {
         mirror.follow_topics("east", &[source_topic("q", 1, &[(MIRROR_DIGEST, "other")])]).await;
-        let diverged = MirrorProblemKind::Stopped(StopReason::Diverged);
-        mirror.problems().await.iter().any(|(kind, _)| *kind == diverged).then_some(())
+        mirror.problems().await.iter().any(|(kind, _)| kind == "Diverged").then_some(())
     })
     .await;
     eventually("the source's positions", async || {
@@ -366,11 +366,11 @@ async fn a_failback_adopts_a_topic_with_the_digest_and_replaces_its_offsets() {
     // The ends have not moved, so the source's old digest still matches. Only a later promotion there is a failback.
     node.core.admin().alter_topic(&ctx(), "q", None, &read_only).await.unwrap();
     mirror.follow_topics("east", &[source_topic("q", 1, &[(MIRROR_DIGEST, digest.as_str())])]).await;
-    assert!(mirror.state("q").await.has_left_source());
+    assert_eq!(mirror.topic("q").await.state, "Promoted");
     let later = format!("{digest}0");
     eventually("a second failback", async || {
         mirror.follow_topics("east", &[source_topic("q", 1, &[(MIRROR_DIGEST, later.as_str())])]).await;
-        (mirror.state("q").await == MirrorState::Mirroring).then_some(())
+        (mirror.topic("q").await.state == "Mirroring").then_some(())
     })
     .await;
     node.kill().await;
@@ -384,8 +384,8 @@ async fn a_queue_passes_over_what_its_source_has_settled_but_not_beyond_the_copy
     node.create("q", &[LONG]).await;
     let mirror = Mirror::apply(&[&node]).await;
     mirror.follow_topics("east", &[source_topic("q", 1, &[("delete.retention.ms", "-1")])]).await;
-    let is_reported = |(kind, why): &(_, String)| {
-        *kind == MirrorProblemKind::SettingsChanged && why.starts_with("delete.retention.ms is")
+    let is_reported = |(kind, why): &(String, String)| {
+        kind == "SettingsChanged" && why.starts_with("delete.retention.ms is")
     };
     assert!(mirror.problems().await.iter().any(is_reported));
     mirror.copy("q", 0, 5).await;
