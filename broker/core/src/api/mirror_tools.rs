@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tidemill_types::{
-    GroupName, Offset, PartitionId, TopicName, TopicRecord,
+    GroupName, Offset, PartitionId, TopicRecord,
     mirror::{MirrorState, MirrorTopic, Promoted},
 };
 
@@ -76,56 +76,4 @@ pub struct JobPosition {
     pub is_copied: bool,
     /// Whether the group has members, or offsets in an open transaction.
     pub is_active: bool,
-}
-
-/// The counts of one topic, as `MirrorToolTopic` in the API describes them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct JobCounts {
-    /// Equal or appended records.
-    pub records: u64,
-    /// Records that differ or are missing.
-    pub different: u64,
-    /// Records that one side has compacted.
-    pub compacted: u64,
-    /// Records that one side may have compacted.
-    pub unverified: u64,
-    /// Offsets that are not copied yet.
-    pub lag: u64,
-}
-
-/// A difference, an obstacle or a warning.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JobFinding {
-    /// False for a warning.
-    pub is_error: bool,
-    /// Its machine-readable reason.
-    pub reason: &'static str,
-    /// The topic, if it concerns one.
-    pub topic: Option<TopicName>,
-    /// The explanation.
-    pub message: String,
-}
-
-/// What a job reports.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JobEvent {
-    /// An activity, with the offsets that it has passed and their total.
-    Progress(String, u64, u64),
-    /// Something that the user must know.
-    Finding(JobFinding),
-    /// The result for a topic.
-    Topic(TopicName, JobCounts),
-    /// A group's offsets in one partition.
-    Offset {
-        /// The group.
-        group: GroupName,
-        /// The topic and the partition's index.
-        partition: (TopicName, u32),
-        /// Its offset in this cluster.
-        here: Option<Offset>,
-        /// Its offset at the source.
-        source: Option<Offset>,
-    },
-    /// The last event of a job that has not failed.
-    Outcome(&'static str),
 }

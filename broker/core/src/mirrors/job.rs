@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC, Offset, PartitionId, TopicName,
     meta::{ControlAction, ControlReply},
@@ -22,7 +23,7 @@ use super::{
     round_context,
 };
 use crate::{
-    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation, JobEvent, JobPosition, JobTopic},
+    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation, JobPosition, JobTopic},
     error::RequestError,
     memory::Charge,
 };
@@ -33,7 +34,7 @@ type Reply<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
 /// is responsible, and returns that broker's or the quorum's error.
 pub struct MirrorJob {
     pub(super) mirrors: Arc<Mirrors>,
-    pub(super) events: mpsc::Sender<Result<JobEvent, RequestError>>,
+    pub(super) events: mpsc::Sender<Result<v1::MirrorToolEvent, RequestError>>,
     /// The mirror.
     pub record: Arc<MirrorRecord>,
     /// What the caller has named. It is empty for all topics.
@@ -44,11 +45,11 @@ pub struct MirrorJob {
 
 impl MirrorJob {
     /// Waits until the client has room for the event.
-    pub async fn report(&self, event: JobEvent) {
+    pub async fn report(&self, event: v1::MirrorToolEvent) {
         self.send(Ok(event)).await;
     }
 
-    pub(super) async fn send(&self, item: Result<JobEvent, RequestError>) {
+    pub(super) async fn send(&self, item: Result<v1::MirrorToolEvent, RequestError>) {
         if self.events.send(item).await.is_err() {
             tracing::debug!(mirror = %self.record.name, "the client of a comparison or revert has left");
         }

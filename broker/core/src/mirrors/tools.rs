@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode,
     mirror::{MirrorRecord, check_mirror_name, check_patterns},
@@ -14,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{Mirrors, admin::unknown_mirror, job::MirrorJob, table::OwnTopic};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{JobEvent, JobTopic, MirrorTask, schemas::WhichSchema},
+    api::{JobTopic, MirrorTask, schemas::WhichSchema},
     audit::Change,
     error::{RequestError, quoted},
     metadata::listed_topics,
@@ -25,7 +26,7 @@ const MAX_JOBS: usize = 2;
 /// Events that wait for the client.
 const MAX_EVENTS: usize = 64;
 
-type Events = ReceiverStream<Result<JobEvent, RequestError>>;
+type Events = ReceiverStream<Result<v1::MirrorToolEvent, RequestError>>;
 
 /// Runs the jobs that need a mirror's source.
 pub trait SourceTools: Send + Sync {
@@ -112,7 +113,9 @@ impl Mirrors {
                     result = front.run(&job, task) => result,
                 };
                 drop(slot);
-                job.send(result.map(JobEvent::Outcome)).await;
+                let event =
+                    |outcome: &str| v1::MirrorToolEvent { outcome: outcome.to_owned(), ..Default::default() };
+                job.send(result.map(event)).await;
             });
             Ok(ReceiverStream::new(receiver))
         })

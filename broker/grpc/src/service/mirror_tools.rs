@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     BrokerSlot,
-    api::{JobCounts, JobEvent, JobFinding, MirrorTask, RevertOptions},
+    api::{MirrorTask, RevertOptions},
 };
 use tidemill_proto::v1::{self, mirror_tools_server::MirrorTools};
 use tonic::{Request, Status};
@@ -22,7 +22,7 @@ impl MirrorToolsService {
     async fn start(&self, request: Request<(String, Vec<String>, MirrorTask)>) -> Reply<Events> {
         call(&self.0, request, |broker, ctx, (name, topics, task)| async move {
             let events = broker.mirrors().start_job(&ctx, &name, mirror::patterns(&topics), task).await?;
-            Ok(events.map(|item| item.map(event).map_err(status)).boxed())
+            Ok(events.map(|item| item.map_err(status)).boxed())
         })
         .await
     }
@@ -44,34 +44,4 @@ impl MirrorTools for MirrorToolsService {
         };
         self.start(request.map(decode)).await
     }
-}
-
-fn event(event: JobEvent) -> v1::MirrorToolEvent {
-    let mut encoded = v1::MirrorToolEvent::default();
-    match event {
-        JobEvent::Progress(activity, done, total) => {
-            encoded.progress = Some(v1::MirrorToolProgress { activity, done, total });
-        }
-        JobEvent::Finding(JobFinding { is_error, reason, topic, message }) => {
-            let topic = topic.map(|name| name.to_string()).unwrap_or_default();
-            encoded.finding =
-                Some(v1::MirrorToolFinding { is_error, reason: reason.to_owned(), topic, message });
-        }
-        JobEvent::Topic(name, JobCounts { records, different, compacted, unverified, lag }) => {
-            let name = name.to_string();
-            encoded.topic =
-                Some(v1::MirrorToolTopic { name, records, different, compacted, unverified, lag });
-        }
-        JobEvent::Offset { group, partition: (topic, partition), here, source } => {
-            encoded.offset = Some(v1::MirrorToolOffset {
-                group: group.to_string(),
-                topic: topic.to_string(),
-                partition,
-                here: here.map(|offset| offset.0),
-                source: source.map(|offset| offset.0),
-            });
-        }
-        JobEvent::Outcome(outcome) => outcome.clone_into(&mut encoded.outcome),
-    }
-    encoded
 }

@@ -6,9 +6,10 @@ use parking_lot::Mutex;
 use tidemill_auth::login::RegistryLogin;
 use tidemill_broker_core::{
     Memory, MirrorJob, RequestError,
-    api::{JobEvent, JobFinding, JobTopic, SourceGroup},
+    api::{JobTopic, SourceGroup},
 };
 use tidemill_kafka_client::listing::groups::read_groups;
+use tidemill_proto::v1;
 use tidemill_runtime::defaults::DELETE_HORIZON;
 use tidemill_types::{ErrorCode, GroupName, Offset, TopicName};
 use tokio::time::Instant;
@@ -54,6 +55,13 @@ pub(super) fn counted(count: u64, noun: &str) -> String {
 /// Kafka's form of a partition's index.
 pub(super) fn wire_index(index: u32) -> i32 {
     i32::try_from(index).unwrap_or(i32::MAX)
+}
+
+fn progress(activity: String, done: u64, total: u64) -> v1::MirrorToolEvent {
+    v1::MirrorToolEvent {
+        progress: Some(v1::MirrorToolProgress { activity, done, total }),
+        ..Default::default()
+    }
 }
 
 pub(super) struct Run<'a> {
@@ -117,7 +125,7 @@ impl<'a> Run<'a> {
         let event = {
             let mut state = self.state.lock();
             state.done = state.done.saturating_add(offsets).min(state.total);
-            state.take_turn().then(|| JobEvent::Progress(state.activity.to_owned(), state.done, state.total))
+            state.take_turn().then(|| progress(state.activity.to_owned(), state.done, state.total))
         };
         if let Some(event) = event {
             self.job.report(event).await;
@@ -128,7 +136,7 @@ impl<'a> Run<'a> {
     pub(super) async fn wait(&self, why: &str) {
         let is_due = self.state.lock().take_turn();
         if is_due {
-            self.job.report(JobEvent::Progress(format!("waiting: {why}"), 0, 0)).await;
+            self.job.report(progress(format!("waiting: {why}"), 0, 0)).await;
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
@@ -151,25 +159,34 @@ impl<'a> Run<'a> {
         topic: Option<&TopicName>,
         why: impl Into<String>,
     ) {
-        self.find(JobFinding { is_error: true, reason, topic: topic.cloned(), message: why.into() }).await;
+        self.find(true, reason, topic, why.into()).await;
     }
 
     pub(super) async fn warn(&self, reason: &'static str, topic: Option<&TopicName>, why: impl Into<String>) {
-        self.find(JobFinding { is_error: false, reason, topic: topic.cloned(), message: why.into() }).await;
+        self.find(false, reason, topic, why.into()).await;
     }
 
-    pub(super) async fn find(&self, finding: JobFinding) {
+    async fn find(&self, is_error: bool, reason: &'static str, topic: Option<&TopicName>, why: String) {
         let count = {
             let mut state = self.state.lock();
-            state.has_errors |= finding.is_error;
-            *state.findings.entry(finding.reason).and_modify(|count| *count += 1).or_insert(1)
+            state.has_errors |= is_error;
+            *state.findings.entry(reason).and_modify(|count| *count += 1).or_insert(1)
         };
-        if count <= MAX_FINDINGS {
-            self.job.report(JobEvent::Finding(finding)).await;
+        let (topic, message) = if count <= MAX_FINDINGS {
+            (topic.map(ToString::to_string).unwrap_or_default(), why)
         } else if count == MAX_FINDINGS + 1 {
-            let message = format!("only the first {MAX_FINDINGS} are listed");
-            self.job.report(JobEvent::Finding(JobFinding { topic: None, message, ..finding })).await;
-        }
+            (String::new(), format!("only the first {MAX_FINDINGS} are listed"))
+        } else {
+            return;
+        };
+        let finding = Some(v1::MirrorToolFinding { is_error, reason: reason.to_owned(), topic, message });
+        self.job.report(v1::MirrorToolEvent { finding, ..Default::default() }).await;
+    }
+
+    /// Reports the result for a topic.
+    pub(super) async fn report_topic(&self, topic: &JobTopic, counts: v1::MirrorToolTopic) {
+        let topic = Some(v1::MirrorToolTopic { name: topic.record.name.to_string(), ..counts });
+        self.job.report(v1::MirrorToolEvent { topic, ..Default::default() }).await;
     }
 
     pub(super) fn has_errors(&self) -> bool {

@@ -7,7 +7,7 @@ use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
 };
 
-use tidemill_broker_core::api::JobCounts;
+use tidemill_proto::v1;
 use tidemill_record::Record;
 use tidemill_types::Offset;
 
@@ -27,7 +27,7 @@ pub(super) struct Merge {
     live: [BTreeSet<u64>; 2],
     /// How many entries those four may have together.
     pub(super) capacity: usize,
-    pub(super) counts: JobCounts,
+    pub(super) counts: v1::MirrorToolTopic,
     /// The first difference.
     pub(super) first: Option<(Offset, &'static str)>,
 }

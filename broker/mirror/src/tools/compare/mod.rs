@@ -5,7 +5,8 @@ mod offsets;
 
 use std::ops::Range;
 
-use tidemill_broker_core::api::{JobCounts, JobEvent, JobTopic};
+use tidemill_broker_core::api::JobTopic;
+use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, Offset, TopicName, Version, mirror::MirrorState};
 
 use self::merge::{KEY_BYTES, Merge};
@@ -46,7 +47,7 @@ pub(super) async fn run(run: &Run<'_>) -> Result<&'static str> {
         let is_reverted = cursor.is_some_and(|cursor| cursor.version > Version(0));
         with_groups.extend((!is_reverted).then_some(topic));
         let counts = Box::pin(compare_topic(&remote, &ranges, is_reverted)).await?;
-        run.job.report(JobEvent::Topic(name.clone(), counts)).await;
+        run.report_topic(topic, counts).await;
     }
     find_uncopied(run).await?;
     Box::pin(offsets::compare(run, &with_groups)).await?;
@@ -68,8 +69,8 @@ async fn compare_topic(
     remote: &Remote<'_>,
     ranges: &[Range<Offset>],
     is_reverted: bool,
-) -> Result<JobCounts> {
-    let (topic, mut counts) = (remote.topic, JobCounts::default());
+) -> Result<v1::MirrorToolTopic> {
+    let (topic, mut counts) = (remote.topic, v1::MirrorToolTopic::default());
     if let MirrorState::Stopped { reason, detail } = &topic.copy.state {
         remote.error(reason.name(), format!("the copy has stopped: {detail}")).await;
     }
@@ -90,6 +91,7 @@ async fn compare_topic(
             counts.lag = counts.lag.saturating_add(span(here.end.max(source.start), source.end));
         }
         let mut merge = Merge::new(topic.record.config.cleanup.policy.compacts(), remote.compacts());
+        let different = counts.different;
         merge.counts = counts;
         let common = here.start.max(source.start)..here.end.min(source.end);
         match compare_records(remote, index, common, is_reverted, &mut merge).await {
@@ -99,7 +101,7 @@ async fn compare_topic(
             result => result?,
         }
         if let Some((offset, what)) = merge.first {
-            let count = merge.counts.different - counts.different;
+            let count = merge.counts.different - different;
             let why = format!("partition {index}, offset {offset}: {what} (1 of {count})");
             remote.error("RecordsDiffer", why).await;
         }

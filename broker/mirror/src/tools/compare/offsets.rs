@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_broker_core::api::{JobEvent, JobTopic};
+use tidemill_broker_core::api::JobTopic;
+use tidemill_proto::v1;
 use tidemill_types::{GroupName, Offset, TopicName};
 use tokio::time::Instant;
 
@@ -90,9 +91,14 @@ pub(super) async fn compare(run: &Run<'_>, topics: &[&JobTopic]) -> Result<()> {
                 Verdict::Ahead => run.warn("GroupAhead", Some(&topic), message).await,
                 Verdict::Differs => run.error("OffsetsDiffer", Some(&topic), message).await,
             }
-            run.job
-                .report(JobEvent::Offset { group, partition: (topic, index), here, source: Some(source) })
-                .await;
+            let offset = Some(v1::MirrorToolOffset {
+                group: group.to_string(),
+                topic: topic.to_string(),
+                partition: index,
+                here: here.map(|offset| offset.0),
+                source: Some(source.0),
+            });
+            run.job.report(v1::MirrorToolEvent { offset, ..Default::default() }).await;
         }
         if open.is_empty() {
             return Ok(());

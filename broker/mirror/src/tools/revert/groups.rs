@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_broker_core::{
     Charge,
-    api::{JobEvent, JobPosition, JobTopic},
+    api::{JobPosition, JobTopic},
 };
 use tidemill_kafka_wire::{
     Code,
     messages::{CommitPartition, CommitTopic, DescribeGroupsRequest},
     unescape_group_id,
 };
+use tidemill_proto::v1;
 use tidemill_types::{GroupName, Offset, PartitionId, TopicId, mirror::revert::RevertCursor};
 
 use super::{cursor, writer};
@@ -218,7 +219,13 @@ pub(super) async fn commit(remote: &Remote<'_>, cursors: &[RevertCursor], groups
     Ok(())
 }
 
-pub(super) fn event(topic: &JobTopic, position: &JobPosition, source: Option<Offset>) -> JobEvent {
-    let partition = (topic.record.name.clone(), position.partition.index);
-    JobEvent::Offset { group: position.group.clone(), partition, here: position.offset, source }
+pub(super) fn event(topic: &JobTopic, position: &JobPosition, source: Option<Offset>) -> v1::MirrorToolEvent {
+    let offset = Some(v1::MirrorToolOffset {
+        group: position.group.to_string(),
+        topic: topic.record.name.to_string(),
+        partition: position.partition.index,
+        here: position.offset.map(|offset| offset.0),
+        source: source.map(|offset| offset.0),
+    });
+    v1::MirrorToolEvent { offset, ..Default::default() }
 }

@@ -16,8 +16,9 @@ use std::time::Duration;
 
 use tidemill_broker_core::{
     RequestError,
-    api::{JobCounts, JobEvent, JobTopic, RevertOptions},
+    api::{JobTopic, RevertOptions},
 };
+use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode, Offset,
     mirror::revert::{RevertChange, RevertCursor},
@@ -170,9 +171,7 @@ async fn check_unwritten(plans: &[Plan<'_>]) -> Result<()> {
 }
 
 async fn report(run: &Run<'_>, topic: &JobTopic, records: u64) {
-    run.job
-        .report(JobEvent::Topic(topic.record.name.clone(), JobCounts { records, ..JobCounts::default() }))
-        .await;
+    run.report_topic(topic, v1::MirrorToolTopic { records, ..Default::default() }).await;
 }
 
 fn offsets_left(plans: &[Plan<'_>]) -> u64 {
