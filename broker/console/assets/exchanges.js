@@ -7,10 +7,10 @@ import { count, duration, some } from "./format.js";
 /** Each refresh asks the quorum for its revision. */
 const EXCHANGES_MS = 10_000;
 
-const destination = (binding) => [`${binding.kind} `, link(`${binding.kind}s`, binding.name)];
+const destination = ({ destination: { kind, name } }) => [`${kind} `, link(`${kind}s`, name)];
 const optional = (text) => (text ? code(text) : "");
 
-/** Says why a revocation has stopped a route, if it has. @param {string | null} why */
+/** Says why a revocation has stopped a route, if it has. @param {string | null | undefined} why */
 export const stopped = (why) => why && h("span", { class: "bad" }, ` (stopped: ${why})`);
 
 /** Names a protection that an object asks for and does not have. @param {string} text */
@@ -22,7 +22,7 @@ export function exchanges() {
     load: (state) => read("exchanges", state),
     everyMs: EXCHANGES_MS,
     heads: ["Name", "Type", numeric("Bindings"), "Alternate"],
-    row: (x) => [link("exchanges", x.name), x.type, count(x.bindings), x.alternate && link("exchanges", x.alternate)],
+    row: (x) => [link("exchanges", x.name), x.config.kind, count(x.bindings), x.config.alternate && link("exchanges", x.config.alternate)],
     empty: ["There are no exchanges yet. Create one with ", code("tidemill exchange create events --type topic"), "."],
   });
 }
@@ -33,7 +33,7 @@ function step({ exchange: name, matched, alternate }) {
 }
 
 function routes({ routes: rows, total, steps }) {
-  const row = (route) => [destination(route), link("exchanges", route.source), optional(route.key), optional(route.filter), route.delayMs > 0 && duration(route.delayMs)];
+  const row = ({ binding, filterText, delayMs }) => [destination(binding), link("exchanges", binding.source), optional(binding.key), optional(filterText), delayMs > 0 && duration(delayMs)];
   return [
     h("p", {}, total > 0 ? `The message would reach ${some(total, "destination")}.` : "The message would reach no queue or topic that you may see."),
     total > 0 && table(["Destination", "From", "Key", "Headers", numeric("Delay")], rows.map(row)),
@@ -44,7 +44,7 @@ function routes({ routes: rows, total, steps }) {
 
 /** The bindings that lead to a queue. @param {string} name */
 export function bindingsOf(name) {
-  const row = (binding) => [[link("exchanges", binding.source), stopped(binding.stopped)], optional(binding.key), optional(binding.filter), optional(binding.owner)];
+  const row = ({ binding, filterText, claim, owner }) => [[link("exchanges", binding.source), stopped(owner?.stopped)], optional(binding.key), optional(filterText), optional(claim?.owner)];
   return section("Bindings", live(() => read("bindings", { name }), ({ rows, more }) => [
     rows.length > 0 ? table(["Exchange", "Key", "Headers", "Owner"], rows.map(row)) : muted("No exchange that you may see is bound to this queue."),
     more && muted(`Only the first ${rows.length} are shown. `, code(`tidemill exchange bindings --queue ${name}`), " lists all."),
@@ -79,17 +79,17 @@ function router(name) {
 
 /** @param {string} name */
 export function exchange(name) {
-  const row = (binding) => [[destination(binding), stopped(binding.stopped)], optional(binding.key), optional(binding.filter), optional(binding.owner)];
+  const row = ({ binding, filterText, claim, owner }) => [[destination(binding), stopped(owner?.stopped)], optional(binding.key), optional(filterText), optional(claim?.owner)];
   const render = (x) => [
-    ownership(x.owner),
+    ownership(x.claim?.owner),
     x.warnings.map(warning),
     h("section", {}, facts([
-      ["Type", x.type],
+      ["Type", x.config.kind],
       ["Bindings", count(x.bindings)],
-      ["Alternate", x.alternate ? [link("exchanges", x.alternate), stopped(x.alternateStopped)] : "none"],
-      ["Delay header", x.delayHeader ?? "none"],
-      ["Internal", x.internal ? "yes" : "no"],
-      ["Auto-delete", x.autoDelete ? "yes" : "no"],
+      ["Alternate", x.config.alternate ? [link("exchanges", x.config.alternate), stopped(x.alternateOwner?.stopped)] : "none"],
+      ["Delay header", x.config.delayHeader || "none"],
+      ["Internal", x.config.internal ? "yes" : "no"],
+      ["Auto-delete", x.config.autoDelete ? "yes" : "no"],
     ])),
     section("Bindings",
       x.rows.length > 0

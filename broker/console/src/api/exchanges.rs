@@ -10,44 +10,33 @@ use tidemill_broker_core::{
     names::group_name,
     quoted,
 };
+use tidemill_proto::v1;
 use tidemill_types::user::Permission;
 
 use super::{
     Call, Reply,
     names::{self, Names},
+    render,
 };
 
 /// The most bindings, destinations or steps that a page shows in one list.
 const SHOWN: u16 = 200;
 
-fn row(call: &Call<'_>, names: &mut Names, exchange: &ExchangeInfo) -> Value {
-    let (record, config) = (&exchange.record, &exchange.record.config);
-    for name in std::iter::once(&record.name).chain(&config.alternate) {
+fn row(call: &Call<'_>, names: &mut Names, exchange: &ExchangeInfo) -> Reply {
+    let config = &exchange.record.config;
+    for name in std::iter::once(&exchange.record.name).chain(&config.alternate) {
         names.add_exchange(call, name.as_str());
     }
-    json!({
-        "name": record.name.as_str(),
-        "type": config.kind.as_str(),
-        "bindings": exchange.bindings,
-        "alternate": config.alternate.as_ref().map(ExchangeName::as_str),
-        "alternateStopped": exchange.alternate_owner.as_ref().and_then(|owner| owner.stopped.as_ref()),
-        "warnings": tidemill_types::unenforced::warnings(&config.settings),
-        "delayHeader": config.delay_header,
-        "internal": config.internal,
-        "autoDelete": config.auto_delete,
-        "owner": record.claim.as_ref().map(|claim| &claim.owner),
-    })
+    let mut row = render::message(&v1::Exchange::from(exchange))?;
+    row["warnings"] = json!(tidemill_types::unenforced::warnings(&config.settings));
+    Ok(row)
 }
 
-fn binding(call: &Call<'_>, names: &mut Names, binding: &Binding) -> Value {
+/// Adds the filter as text to the row of a binding.
+fn with_filter(call: &Call<'_>, names: &mut Names, binding: &Binding, mut row: Value) -> Value {
     names.add_binding(call, binding);
-    json!({
-        "source": binding.source.as_str(),
-        "kind": binding.destination.kind(),
-        "name": binding.destination.name(),
-        "key": binding.key,
-        "filter": binding.filter.to_string(),
-    })
+    row["filterText"] = json!(binding.filter.to_string());
+    row
 }
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
@@ -58,7 +47,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
         |exchange| names::of_exchange(&exchange.record).map(|declared| declared.name),
     )?;
     let mut names = Names::default();
-    let rows: Vec<Value> = exchanges.iter().map(|exchange| row(call, &mut names, exchange)).collect();
+    let rows = exchanges.iter().map(|exchange| row(call, &mut names, exchange)).collect::<Reply>()?;
     Ok(names.attach_to(json!({ "rows": rows, "total": total })))
 }
 
@@ -68,10 +57,8 @@ async fn with_bindings(call: &Call<'_>, mut names: Names, query: BindingQuery, m
     let page = call.broker.exchanges().list_bindings(&call.ctx, query).await?;
     let mut rows = Vec::new();
     for record in &page.bindings {
-        let mut row = binding(call, &mut names, &record.binding);
-        row["owner"] = json!(record.claim.as_ref().map(|claim| &claim.owner));
-        row["stopped"] = json!(record.owner.as_ref().and_then(|owner| owner.stopped.as_ref()));
-        rows.push(row);
+        let row = render::message(&v1::ListedBinding::from(record))?;
+        rows.push(with_filter(call, &mut names, &record.binding, row));
     }
     reply["rows"] = Value::Array(rows);
     reply["more"] = json!(!page.next_page_token.is_empty());
@@ -89,7 +76,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let exchange = call.broker.exchanges().describe_exchange(&call.ctx, call.text("name")).await?;
     let source = Some(exchange.record.name.clone());
     let mut names = Names::default();
-    let reply = row(call, &mut names, &exchange);
+    let reply = row(call, &mut names, &exchange)?;
     with_bindings(call, names, BindingQuery { source, ..BindingQuery::default() }, reply).await
 }
 
@@ -111,14 +98,13 @@ pub(super) async fn route(call: &Call<'_>) -> Reply {
         names.add_exchange(call, visit.exchange.as_str());
     }
     let routes = explained.routes.iter().take(shown).map(|route| {
-        let mut row = binding(call, &mut names, &route.binding);
-        row["delayMs"] = json!(route.delay_ms);
-        row
+        let message = v1::Route { binding: Some((&*route.binding).into()), delay_ms: route.delay_ms };
+        render::message(&message).map(|row| with_filter(call, &mut names, &route.binding, row))
     });
     let steps = explained.visits.iter().take(shown).map(|visit| {
         let alternate = visit.alternate.as_ref().map(ExchangeName::as_str);
         json!({ "exchange": visit.exchange.as_str(), "matched": visit.matched.len(), "alternate": alternate })
     });
-    let (routes, steps): (Vec<Value>, Vec<Value>) = (routes.collect(), steps.collect());
+    let (routes, steps) = (routes.collect::<Reply>()?, steps.collect::<Value>());
     Ok(names.attach_to(json!({ "routes": routes, "total": explained.routes.len(), "steps": steps })))
 }

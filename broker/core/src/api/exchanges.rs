@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_proto::v1;
 pub use tidemill_routing::{
     CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER, Explanation, ON_REFUSAL, Pattern, PatternScope,
     Route, SUBSCRIPTION_ARGUMENT, Visit, is_subscription, namespace_prefix, scoped_name, skips_refusals,
@@ -38,6 +39,21 @@ pub struct ExchangeInfo {
     pub policies: super::policies::Applied,
 }
 
+impl From<&ExchangeInfo> for v1::Exchange {
+    fn from(ExchangeInfo { record, bindings, alternate_owner, policies }: &ExchangeInfo) -> Self {
+        Self {
+            name: record.name.to_string(),
+            config: Some(v1::ExchangeConfig::from(&record.config)),
+            claim: record.claim.as_ref().map(v1::RoutingClaim::from),
+            bindings: *bindings as u64,
+            version: record.version.0,
+            created_ms: record.created_ms,
+            policies: super::policies::applied(policies, &Settings::default()),
+            alternate_owner: alternate_owner.clone().map(Into::into),
+        }
+    }
+}
+
 /// A stored binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BindingInfo {
@@ -47,6 +63,16 @@ pub struct BindingInfo {
     pub claim: Option<Arc<Claim>>,
     /// Who set it up. `None` if authentication is off.
     pub owner: Option<OwnerInfo>,
+}
+
+impl From<&BindingInfo> for v1::ListedBinding {
+    fn from(info: &BindingInfo) -> Self {
+        Self {
+            binding: Some(v1::Binding::from(&*info.binding)),
+            claim: info.claim.as_deref().map(v1::RoutingClaim::from),
+            owner: info.owner.clone().map(Into::into),
+        }
+    }
 }
 
 /// The desired state of an exchange.

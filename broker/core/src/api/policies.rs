@@ -1,12 +1,13 @@
 //! Virtual hosts and their policies.
 
+use tidemill_proto::{policies::pairs, v1};
 pub use tidemill_queue::policy::{EXACT_TTL_MS, QUORUM_DELIVERY_LIMIT};
 pub use tidemill_routing::policy::{Applied, NAME_STEPS, Pattern, Scratch};
-use tidemill_types::ErrorCode;
 pub use tidemill_types::policy::{
     ApplyTo, HostAction, HostChange, InvalidPolicy, Policy, PolicyKey, PolicyKind, PolicyRecord, QueueType,
     Target, ValueKind, VirtualHostConfig, VirtualHostRecord,
 };
+use tidemill_types::{ErrorCode, Settings};
 
 use crate::error::RequestError;
 
@@ -17,6 +18,17 @@ pub const PROTECTED_TAG: &str = "protected_from_deletion";
 #[must_use]
 pub fn is_protected(config: &VirtualHostConfig) -> bool {
     config.tags.iter().any(|tag| tag == PROTECTED_TAG)
+}
+
+/// The message for the policies of a queue or an exchange, with the settings that they replace. `None` if it has neither.
+#[must_use]
+pub fn applied(policies: &Applied, overrides: &Settings) -> Option<v1::AppliedPolicies> {
+    (*policies != Applied::default() || !overrides.is_empty()).then(|| v1::AppliedPolicies {
+        policy: policies.policy.clone().unwrap_or_default(),
+        operator_policy: policies.operator_policy.clone().unwrap_or_default(),
+        definition: pairs(&policies.definition),
+        settings: pairs(overrides),
+    })
 }
 
 /// How new policies would let an existing queue or stream lose more messages.

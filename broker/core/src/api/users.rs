@@ -190,6 +190,12 @@ pub struct OwnerInfo {
     pub stopped: Option<String>,
 }
 
+impl From<OwnerInfo> for v1::Owner {
+    fn from(OwnerInfo { user, unowned, stopped }: OwnerInfo) -> Self {
+        Self { user: user.unwrap_or_default(), unowned, stopped: stopped.unwrap_or_default() }
+    }
+}
+
 /// A change of a user that can stop or restart routes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UserChange {

@@ -11,6 +11,10 @@ mod sets;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_proto::{
+    policies::{policy, virtual_host},
+    v1,
+};
 use tidemill_routing::policy::{VirtualHosts, changed_host, host_prefix};
 use tidemill_types::{
     ErrorCode, GroupName,
@@ -134,6 +138,24 @@ impl Policies {
             ctx.principal.charge_work(Work::Items(visible.iter().map(|host| 1 + host.policies.len()).sum()));
             visible.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(visible)
+        })
+    }
+
+    /// As [`Self::virtual_hosts`], with the owners of the policies.
+    pub fn list_policies<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<v1::ListPoliciesResponse, RequestError>> {
+        Box::pin(async move {
+            let mut list = v1::ListPoliciesResponse::default();
+            for host in self.virtual_hosts(ctx).await? {
+                list.virtual_hosts.push(virtual_host(&host.name, &host.config, host.managed_by.as_deref()));
+                list.policies.extend(host.policies.iter().map(|record| v1::Policy {
+                    owner: self.owner_of(ctx, record).map(Into::into),
+                    ..policy(&host.name, &record.policy, record.managed_by.as_deref())
+                }));
+            }
+            Ok(list)
         })
     }
 

@@ -113,20 +113,6 @@ pub(crate) fn done(done: RoutingDone) -> v1::RoutingResponse {
     v1::RoutingResponse { changed: done != RoutingDone::Unchanged }
 }
 
-pub(crate) fn exchange(info: &ExchangeInfo) -> v1::Exchange {
-    let record = &info.record;
-    v1::Exchange {
-        name: record.name.to_string(),
-        config: Some(v1::ExchangeConfig::from(&record.config)),
-        claim: record.claim.as_ref().map(v1::RoutingClaim::from),
-        bindings: info.bindings as u64,
-        version: record.version.0,
-        created_ms: record.created_ms,
-        policies: super::policy::applied(&info.policies, &tidemill_types::Settings::default()),
-        alternate_owner: info.alternate_owner.clone().map(super::owner),
-    }
-}
-
 /// The page of `all`, which is in order of name, that follows `after`.
 pub(crate) fn exchange_page(all: &[ExchangeInfo], after: &str) -> v1::ListExchangesResponse {
     let (mut page, mut bytes) = (v1::ListExchangesResponse::default(), 0);
@@ -136,19 +122,17 @@ pub(crate) fn exchange_page(all: &[ExchangeInfo], after: &str) -> v1::ListExchan
             break;
         }
         bytes += info.record.config.size();
-        page.exchanges.push(exchange(info));
+        page.exchanges.push(info.into());
     }
     page
 }
 
 pub(crate) fn binding_page(page: BindingPage, claimed_only: bool) -> v1::ListBindingsResponse {
     let selected = page.bindings.iter().filter(|record| !claimed_only || record.claim.is_some());
-    let bindings = selected.map(|record| v1::ListedBinding {
-        binding: Some(v1::Binding::from(&*record.binding)),
-        claim: record.claim.as_deref().map(v1::RoutingClaim::from),
-        owner: record.owner.clone().map(super::owner),
-    });
-    v1::ListBindingsResponse { bindings: bindings.collect(), next_page_token: page.next_page_token }
+    v1::ListBindingsResponse {
+        bindings: selected.map(Into::into).collect(),
+        next_page_token: page.next_page_token,
+    }
 }
 
 pub(crate) fn explanation(explanation: &Explanation) -> v1::ExplainRouteResponse {

@@ -13,7 +13,6 @@ pub(crate) mod messages;
 pub(crate) mod mirror;
 pub(crate) mod offload;
 pub(crate) mod offsets;
-pub(crate) mod policy;
 pub(crate) mod publisher;
 pub(crate) mod queue;
 pub(crate) mod record;
@@ -36,9 +35,4 @@ pub(crate) fn count(n: impl TryInto<u32>) -> u32 {
 /// A topic id on the wire, where 0 means none.
 pub(crate) fn topic_id(id: u64) -> Option<tidemill_types::TopicId> {
     (id != 0).then_some(tidemill_types::TopicId(id))
-}
-
-fn owner(owner: tidemill_broker_core::api::OwnerInfo) -> tidemill_proto::v1::Owner {
-    let (user, stopped) = (owner.user.unwrap_or_default(), owner.stopped.unwrap_or_default());
-    tidemill_proto::v1::Owner { user, unowned: owner.unowned, stopped }
 }

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::dispatch::{Reply, listed};
 use crate::{
     context,
-    convert::{exchange, messages::status, optional, policy},
+    convert::{exchange, messages::status, optional},
 };
 
 /// The service.
@@ -64,12 +64,12 @@ impl Exchanges for ExchangesService {
         let name = exchange::name("name", &r.name).map_err(status)?;
         let config = exchange::config(r.config).map_err(status)?;
         let (info, created) = core.declare_exchange(&ctx, &name, config).await.map_err(status)?;
-        reply(Ok(v1::CreateExchangeResponse { exchange: Some(exchange::exchange(&info)), created }))
+        reply(Ok(v1::CreateExchangeResponse { exchange: Some(v1::Exchange::from(&info)), created }))
     }
 
     async fn describe_exchange(&self, request: Request<v1::DescribeExchangeRequest>) -> Reply<v1::Exchange> {
         let (core, ctx, r) = self.begin(request)?;
-        reply(core.describe_exchange(&ctx, &r.name).await.map(|info| exchange::exchange(&info)))
+        reply(core.describe_exchange(&ctx, &r.name).await.map(|info| v1::Exchange::from(&info)))
     }
 
     async fn list_exchanges(
@@ -167,8 +167,7 @@ impl Exchanges for ExchangesService {
         request: Request<v1::ListPoliciesRequest>,
     ) -> Reply<v1::ListPoliciesResponse> {
         let (broker, ctx) = (self.0.get().map_err(status)?, context::of_admin(&request)?);
-        let core = broker.policies();
-        let list = async { Ok(policy::list(core, &ctx, &core.virtual_hosts(&ctx).await?)) };
+        let list = broker.policies().list_policies(&ctx);
         listed(broker, &ctx, broker.metadata().policy_list_bytes(), list).await.map_err(status)
     }
 
