@@ -4,7 +4,7 @@ use prost::Name;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError,
-    api::{ListPage, ListQuery, MissingBroker},
+    api::{ListPage, ListQuery},
 };
 
 use super::{Call, PAGE, Reply, render};
@@ -22,10 +22,6 @@ pub(super) fn query(call: &Call<'_>) -> Result<ListQuery, RequestError> {
 /// The topic whose readers a list is restricted to.
 pub(super) fn topic<'a>(call: &'a Call<'_>) -> Option<&'a str> {
     Some(call.text("topic")).filter(|name| !name.is_empty())
-}
-
-pub(super) fn missing(brokers: &[MissingBroker]) -> Value {
-    brokers.iter().map(|broker| json!({ "name": broker.name, "reason": broker.reason })).collect()
 }
 
 /// A page of messages. `extend` adds to a row what its message lacks.
