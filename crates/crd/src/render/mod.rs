@@ -36,7 +36,6 @@ pub use listeners::{ServicePort, advertise_flag, external_kafka, listeners, serv
 pub use metadata::{ANNOTATION_COMMON_METADATA, MetadataPatch, add_to_certificate};
 pub use mirror_sources::{ROLE_ANNOTATION, source_port};
 pub(crate) use pod::RESERVED;
-#[cfg(feature = "kube")]
 pub use pod::SINGLE_REPLICA;
 #[cfg(feature = "kube")]
 pub use pod_parts::prune_affinity;
