@@ -39,6 +39,7 @@ mod exchanges;
 mod fetch;
 mod follower;
 mod fronts;
+mod full;
 mod groups;
 mod health;
 mod identity;

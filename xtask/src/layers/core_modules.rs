@@ -18,6 +18,7 @@ const ORDER: &[&str] = &[
     "stop",
     "identity",
     "error",
+    "full",
     "follower",
     "names",
     "config",
@@ -75,7 +76,6 @@ const QUEUES_ORDER: &[&str] = &[
     "records",
     "original",
     "headers",
-    "position",
     "receipt",
     "state_topic",
     // The parts.

@@ -20,6 +20,7 @@ mod clients;
 mod config;
 mod context;
 mod credential_name;
+mod cut_off;
 mod declaration;
 mod declared_names;
 mod expressions;
@@ -32,6 +33,7 @@ mod pacing;
 mod password;
 mod principal;
 mod producers;
+mod queue_grants;
 mod quota;
 mod rabbitmq;
 mod read_turn;
@@ -50,7 +52,8 @@ pub(crate) use self::authorize::{
     may_describe, permits, require_broker, require_caller,
 };
 pub(crate) use self::{
-    audit::LineLimit, binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers,
+    audit::LineLimit, binding::BINDING_BYTES, cut_off::GRACE, principal::CLOCK_CHECK,
+    producers::KnownProducers,
 };
 pub use self::{
     authenticate::{Access, Credentials},

@@ -23,6 +23,8 @@ pub(super) const MAX_WAIT: Duration = Duration::from_secs(3);
 const RECHECK: Duration = Duration::from_millis(250);
 /// The longest retry delay. The quota may be raised meanwhile.
 const MAX_RETRY: Duration = Duration::from_secs(10);
+/// The smallest credit of a stream of writes, in bytes.
+const MIN_CREDIT: u64 = 64 << 10;
 
 /// What happens to a request that would have to wait long.
 #[derive(Clone, Copy, Debug)]
@@ -102,6 +104,12 @@ impl Account {
 }
 
 impl Principal {
+    /// The largest credit for a new stream of writes: a quarter of a second's quota. The client then keeps its backlog to itself.
+    #[must_use]
+    pub fn stream_credit(&self) -> u64 {
+        self.rate(Quota::BytesIn).map_or(u64::MAX, |rate| (rate / 4).max(MIN_CREDIT))
+    }
+
     /// Whether this broker charges its quotas, including those that it is given later.
     pub(crate) fn is_metered(&self) -> bool {
         self.metered().is_some()

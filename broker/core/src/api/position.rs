@@ -13,13 +13,13 @@ use crate::{
 /// Written as `TOPIC_ID-PARTITION-OFFSET`. A topic that is created again has another ID, so an old position names none of its
 /// messages. Pages follow the order of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Position {
-    pub(super) partition: PartitionId,
-    pub(super) offset: u64,
+pub(crate) struct Position {
+    pub(crate) partition: PartitionId,
+    pub(crate) offset: u64,
 }
 
 impl Position {
-    pub(super) fn parse(field: &str, text: &str) -> Result<Self, RequestError> {
+    pub(crate) fn parse(field: &str, text: &str) -> Result<Self, RequestError> {
         let read = || {
             let (topic, rest) = text.split_once('-')?;
             let (index, offset) = rest.split_once('-')?;

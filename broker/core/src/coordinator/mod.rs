@@ -8,6 +8,7 @@
 //!
 //! A new kind of coordinator implements [`machine::StateMachine`].
 
+pub(crate) mod group_records;
 pub(crate) mod handle;
 pub(crate) mod host;
 mod inbox;
@@ -20,5 +21,6 @@ pub(crate) mod test_support;
 #[cfg(test)]
 mod tests;
 mod ticks;
+pub(crate) mod transaction_records;
 pub(crate) mod volatile;
 mod writer;

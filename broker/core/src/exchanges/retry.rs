@@ -2,7 +2,7 @@
 
 use tidemill_types::{ErrorCode, Subcode};
 
-use crate::{error::RequestError, produce::Full, routing::leaves_doubt};
+use crate::{error::RequestError, full::Full, routing::leaves_doubt};
 
 /// What is known about the publisher of a copy.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset};
 
-use super::{Reads, records};
+use super::{Fetch, Reads, records};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FetchPartition, FetchRequest, FetchedPartition},
@@ -66,7 +66,7 @@ impl Reads {
                         "the partition has no owner right now",
                     ));
                 }
-                Some(target) => self.router.call(ctx, &target, request, self).await?,
+                Some(target) => self.router.call(ctx, &target, Fetch(request), self).await?,
             };
             let mut found = found
                 .into_iter()

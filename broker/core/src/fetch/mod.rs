@@ -23,8 +23,11 @@ mod stream;
 
 use std::sync::Arc;
 
-pub(crate) use self::redriven::{ORIGINAL_HEADER, group_recipient, original_of, originals};
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
+pub(crate) use self::{
+    poll::Fetch,
+    redriven::{ORIGINAL_HEADER, group_recipient, original_of, originals},
+};
 pub use self::{
     rotation::Rotation,
     session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic},

@@ -367,25 +367,28 @@ fn data_bytes(partition: &FetchedPartition) -> usize {
     total
 }
 
+/// A fetch at the owner of its partitions.
 /// A caller that reads for a client passes the result through `Reads::hide_redriven`.
-impl Call for FetchRequest {
+pub(crate) struct Fetch(pub(crate) FetchRequest);
+
+impl Call for Fetch {
     type Response = Vec<FetchedPartition>;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
         Box::pin(async move {
-            let partitions = to.peers.fetch(to.ctx, to.address, self).await?;
+            let partitions = to.peers.fetch(to.ctx, to.address, self.0).await?;
             to.count_bytes(partitions.iter().map(data_bytes).sum());
             Ok(partitions)
         })
     }
 }
 
-impl Serve for FetchRequest {
+impl Serve for Fetch {
     type Part = Reads;
 
     fn serve<'a>(self, reads: &'a Reads, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
         Box::pin(async move {
-            reads.fetch_with(ctx, self, None, false, None).await.map(|response| response.partitions)
+            reads.fetch_with(ctx, self.0, None, false, None).await.map(|response| response.partitions)
         })
     }
 }

@@ -57,51 +57,60 @@ impl Serve for Overview {
     }
 }
 
-impl Call for ResetRequest {
+/// Moves a group's committed offsets.
+pub(super) struct Reset(pub(super) ResetRequest);
+
+impl Call for Reset {
     type Response = v1::ResetOffsetsResponse;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
-        to.peers.reset_offsets(to.ctx, to.address, self)
+        to.peers.reset_offsets(to.ctx, to.address, self.0)
     }
 }
 
-impl Serve for ResetRequest {
+impl Serve for Reset {
     type Part = Groups;
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        groups.reset_offsets(ctx, self)
+        groups.reset_offsets(ctx, self.0)
     }
 }
 
-impl Call for Leave {
+/// Removes a member from its group.
+pub(crate) struct LeaveGroup(pub(crate) Leave);
+
+impl Call for LeaveGroup {
     type Response = ();
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
-        to.peers.leave_group(to.ctx, to.address, self)
+        to.peers.leave_group(to.ctx, to.address, self.0)
     }
 }
 
-impl Serve for Leave {
+impl Serve for LeaveGroup {
     type Part = Groups;
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        groups.leave_group(ctx, self)
+        groups.leave_group(ctx, self.0)
     }
 }
 
-impl Call for CommitRequest {
+/// Stores a group's offsets.
+pub(crate) struct CommitOffsets(pub(crate) CommitRequest);
+
+impl Call for CommitOffsets {
     type Response = Vec<Result<CommitDone, RequestError>>;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
-        to.peers.commit_offsets(to.ctx, to.address, self)
+        to.peers.commit_offsets(to.ctx, to.address, self.0)
     }
 }
 
-impl Serve for CommitRequest {
+impl Serve for CommitOffsets {
     type Part = Groups;
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        groups.commit_offsets(ctx, self)
+        groups.commit_offsets(ctx, self.0)
     }
 }
 
@@ -127,19 +136,22 @@ impl Serve for StableOffsets {
     }
 }
 
-impl Call for CheckMarks {
+/// Which marks a group has passed.
+pub(crate) struct AskMarks(pub(crate) CheckMarks);
+
+impl Call for AskMarks {
     type Response = PassedMarks;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
-        to.peers.check_marks(to.ctx, to.address, self)
+        to.peers.check_marks(to.ctx, to.address, self.0)
     }
 }
 
-impl Serve for CheckMarks {
+impl Serve for AskMarks {
     type Part = Groups;
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        groups.check_marks(ctx, self)
+        groups.check_marks(ctx, self.0)
     }
 }
 

@@ -11,7 +11,7 @@ use tidemill_group::{
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{Assignor, GroupName, Offset, PartitionId};
 
-use super::{Groups, grants::authorize_subscription, machine::GroupMachine};
+use super::{Groups, find::GroupHandle, grants::authorize_subscription, machine::GroupMachine};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     audit::{Change, Outcome},

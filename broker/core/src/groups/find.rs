@@ -121,10 +121,36 @@ impl Groups {
     }
 }
 
-impl Handle<GroupMachine> {
+/// The operations of a group coordinator.
+pub(super) trait GroupHandle {
     /// Runs an operation within the caller's memory limit, and returns its result once it is durable. The inner error is the
     /// group's refusal.
-    pub(super) async fn grow<R: Growth, T: Send + 'static>(
+    async fn grow<R: Growth, T: Send + 'static>(
+        &self,
+        ctx: &RequestContext,
+        deadline: Deadline,
+        request: R,
+        operation: impl FnOnce(&mut Coordinator, R, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<Result<T, GroupError>, RequestError>;
+
+    /// Runs an operation on `group`, and returns its result once it is durable.
+    async fn update<T: Send + 'static>(
+        &self,
+        group: &GroupName,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<T, RequestError>;
+
+    /// The same, with the group's refusal as the inner error.
+    async fn try_update<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<Result<T, GroupError>, RequestError>;
+}
+
+impl GroupHandle for Handle<GroupMachine> {
+    async fn grow<R: Growth, T: Send + 'static>(
         &self,
         ctx: &RequestContext,
         deadline: Deadline,
@@ -140,8 +166,7 @@ impl Handle<GroupMachine> {
         applied.await
     }
 
-    /// Runs an operation on `group`, and returns its result once it is durable.
-    pub(super) async fn update<T: Send + 'static>(
+    async fn update<T: Send + 'static>(
         &self,
         group: &GroupName,
         deadline: Deadline,
@@ -150,8 +175,7 @@ impl Handle<GroupMachine> {
         self.try_update(deadline, operation).await?.map_err(|e| group_error(group, &e))
     }
 
-    /// The same, with the group's refusal as the inner error.
-    pub(super) async fn try_update<T: Send + 'static>(
+    async fn try_update<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,

@@ -13,11 +13,13 @@ use tokio::sync::watch;
 use super::{
     memory::{Accounts, GroupMemory},
     owner_zones::Published,
-    records,
     view::View,
 };
 use crate::{
-    coordinator::machine::{Pieces, StateMachine},
+    coordinator::{
+        group_records,
+        machine::{Pieces, StateMachine},
+    },
     limits::MAX_GROUP_PARTITIONS,
     metadata::KnownLevel,
     metrics::BrokerMetrics,
@@ -163,7 +165,7 @@ impl StateMachine for GroupMachine {
     type Cursor = Key;
 
     fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
-        for record in &records::read(batch, from.0)? {
+        for record in &group_records::read(batch, from.0)? {
             self.groups.replay(record);
         }
         Ok(())

@@ -27,7 +27,6 @@ mod owner_zones;
 mod pause;
 mod positions;
 mod readers;
-mod records;
 mod reset;
 mod restoring;
 pub(crate) mod retention;

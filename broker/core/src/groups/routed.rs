@@ -6,7 +6,10 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Groups, calls::Overview};
+use super::{
+    Groups,
+    calls::{Overview, Reset},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::ResetRequest,
@@ -58,7 +61,7 @@ impl Groups {
         Box::pin(async move {
             authorize(ctx, super::reset::permission(ctx, &request), Resource::Group(request.group.as_str()))?;
             let route = self.coordinator_route(ctx, &request.group).await?;
-            self.router.call_owner(ctx, &route, request, self).await
+            self.router.call_owner(ctx, &route, Reset(request), self).await
         })
     }
 }

@@ -4,7 +4,12 @@ use tidemill_group::{Commit, Coordinator, Effects, Enrolment, Outcome};
 use tidemill_transaction::{Marker, Producer};
 use tidemill_types::{ErrorCode, GroupName};
 
-use super::{Groups, find::group_error, footprint::StagedCommit, machine::GroupMachine};
+use super::{
+    Groups,
+    find::{GroupHandle, group_error},
+    footprint::StagedCommit,
+    machine::GroupMachine,
+};
 use crate::{access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError};
 
 /// Offsets that wait for the transaction coordinator's confirmation. The guard is valid only at the coordinator that gave it.

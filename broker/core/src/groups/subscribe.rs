@@ -9,7 +9,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    Groups, find::group_error, footprint::Growth, grants::authorize_heartbeat, machine::GroupMachine,
+    Groups,
+    find::{GroupHandle, group_error},
+    footprint::Growth,
+    grants::authorize_heartbeat,
+    machine::GroupMachine,
     members::prepare_join,
 };
 use crate::{

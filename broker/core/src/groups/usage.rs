@@ -6,10 +6,13 @@ use tidemill_group::{Coordinator, Settings};
 use tidemill_partition_log::PartitionLog;
 use tidemill_types::{Epoch, ErrorCode, GroupName};
 
-use super::{Groups, find::COORDINATOR_TIMEOUT, records};
+use super::{Groups, find::COORDINATOR_TIMEOUT};
 use crate::{
     access::RequestContext,
-    coordinator::load::{LoadError, replay},
+    coordinator::{
+        group_records,
+        load::{LoadError, replay},
+    },
     error::RequestError,
 };
 
@@ -64,7 +67,7 @@ async fn full_disks(log: &PartitionLog) {
 async fn stored_usage(log: &Arc<PartitionLog>, name: &GroupName) -> Result<(bool, bool), RequestError> {
     let mut groups = Coordinator::new(Settings::default());
     let replayed = replay(log, |batch, from| {
-        for record in records::read(batch, from.0)?.iter().filter(|record| record.key.group() == name) {
+        for record in group_records::read(batch, from.0)?.iter().filter(|record| record.key.group() == name) {
             groups.replay(record);
         }
         Ok(())

@@ -1,35 +1,14 @@
 //! Ends requests and connections whose credentials have expired or were revoked.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use crate::{
-    access::{CLOCK_CHECK, Principal},
+    access::{CLOCK_CHECK, GRACE},
     error::RequestError,
 };
-
-/// How long requests may continue after their authentication has ended. It is long enough for a write to report its result.
-pub(super) const GRACE: Duration = Duration::from_secs(1);
-
-impl Principal {
-    /// Checks that this authentication has not ended.
-    ///
-    /// # Errors
-    /// `AUTHENTICATION_EXPIRED`.
-    pub fn check_current(&self) -> Result<(), RequestError> {
-        self.ended().now_or_never().map_or(Ok(()), Err)
-    }
-
-    /// Resolves when a request of this principal must be cut off: a grace period after [`Self::ended`].
-    pub async fn cut_off(&self) -> RequestError {
-        let error = self.ended().await;
-        tokio::time::sleep(GRACE).await;
-        error
-    }
-}
 
 impl Session {
     /// Drains the connection when the certificate that its requests authenticate with expires. Unlike a token, a renewed

@@ -9,23 +9,13 @@ use futures::FutureExt;
 
 use super::{Meter, meter::SMALL, window::Window};
 use crate::{
-    access::{Patience, Pause, Principal, Quota},
+    access::{Patience, Pause, Quota},
     deadline::Deadline,
     error::RequestError,
 };
 
 /// The longest wait of a message for which its connection's window has no room.
 const CROWDED_WAIT: Duration = Duration::from_millis(100);
-/// The smallest credit of a stream of writes, in bytes.
-const MIN_CREDIT: u64 = 64 << 10;
-
-impl Principal {
-    /// The largest credit for a new stream of writes: a quarter of a second's quota. The client then keeps its backlog to itself.
-    #[must_use]
-    pub fn stream_credit(&self) -> u64 {
-        self.rate(Quota::BytesIn).map_or(u64::MAX, |rate| (rate / 4).max(MIN_CREDIT))
-    }
-}
 
 /// Charges the messages of one request.
 pub struct MessageMeter {

@@ -12,10 +12,10 @@ use tidemill_types::{ErrorCode, user::Quotas};
 use tokio::{io::AsyncReadExt, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::{expiry::GRACE, *};
+use super::*;
 use crate::{
     access::{
-        Access, ListenerName, Method, Principal,
+        Access, GRACE, ListenerName, Method, Principal,
         metrics::AccessMetrics,
         test_users::{authenticate, expired_user, user},
     },

@@ -11,7 +11,7 @@ use crate::{
     access::RequestContext,
     api::{CommitRequest, MemberRequest, PartitionRef, SubscribeRequest},
     error::RequestError,
-    groups::calls::{StableOffsets, Subscribe},
+    groups::calls::{CommitOffsets, LeaveGroup, StableOffsets, Subscribe},
 };
 
 /// Whether the error means that the member is no longer in its group.
@@ -47,7 +47,7 @@ pub(super) async fn leave(
     leave: Leave,
 ) -> Result<(), RequestError> {
     let route = messages.groups.coordinator_route(ctx, &leave.group).await?;
-    messages.router.call_owner(ctx, &route, leave, &messages.groups).await
+    messages.router.call_owner(ctx, &route, LeaveGroup(leave), &messages.groups).await
 }
 
 /// Returns the error, if any, for each offset of the token.
@@ -66,7 +66,7 @@ pub(super) async fn commit(
     let member = Some((token.member.as_str().into(), token.epoch));
     let commit = CommitRequest { group: token.group.clone(), member, number: token.number, offsets };
     let route = messages.groups.coordinator_route(ctx, &token.group).await?;
-    let results = messages.router.call_owner(ctx, &route, commit, &messages.groups).await?;
+    let results = messages.router.call_owner(ctx, &route, CommitOffsets(commit), &messages.groups).await?;
     Ok(align(&named, results).map(Result::err).collect())
 }
 

@@ -25,6 +25,7 @@ use super::{
 use crate::{
     api::{FetchPartition, FetchRequest, FetchedPartition, Isolation, JobPosition, JobTopic},
     error::RequestError,
+    fetch::Fetch,
     memory::Charge,
 };
 
@@ -147,8 +148,11 @@ impl MirrorJob {
                 isolation,
                 ..Default::default()
             };
-            let found =
-                router.call(&round_context(), &owner, request, reads.as_ref()).await?.into_iter().next();
+            let found = router
+                .call(&round_context(), &owner, Fetch(request), reads.as_ref())
+                .await?
+                .into_iter()
+                .next();
             let mut found = found.ok_or_else(|| RequestError::unexpected_response("read records"))?;
             reads.hide_redriven(&mut found, None);
             found.error.take().map_or(Ok(found), Err)

@@ -5,7 +5,6 @@ mod batches;
 mod demand;
 mod encode;
 mod enrolling;
-mod full;
 mod group;
 mod idempotence;
 mod lane;
@@ -29,7 +28,6 @@ use crate::{
 };
 
 pub(crate) use demand::LengthCheck;
-pub(crate) use full::{Full, queue_full, refusing_queue, temporary_full};
 pub use group::WriteGroup;
 pub(crate) use moves::MoveTerms;
 pub(crate) use room::{Demand, Measured, QueueCoordinators, RoomPermit};

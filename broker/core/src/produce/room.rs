@@ -12,8 +12,7 @@ use tidemill_queue::{ConsumerRoom, Length, Options, Vacancy};
 use tidemill_types::GroupName;
 use tokio::{sync::watch, time::Instant};
 
-use super::queue_full;
-use crate::{deadline::Deadline, error::RequestError};
+use crate::{deadline::Deadline, error::RequestError, full::queue_full};
 
 /// How long a broker relies on a length that it was told.
 const VALIDITY: Duration = Duration::from_millis(200);

@@ -58,23 +58,26 @@ impl Writes {
             last_sequence: batch.last,
             close: false,
         };
-        self.router.call_owner(ctx, &(target, id), query, self).await
+        self.router.call_owner(ctx, &(target, id), AskOutcome(query), self).await
     }
 }
 
-impl Call for OutcomeQuery {
+/// Whether a partition has a batch.
+struct AskOutcome(OutcomeQuery);
+
+impl Call for AskOutcome {
     type Response = BatchOutcome;
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
-        to.peers.producer_outcome(to.ctx, to.address, self)
+        to.peers.producer_outcome(to.ctx, to.address, self.0)
     }
 }
 
-impl Serve for OutcomeQuery {
+impl Serve for AskOutcome {
     type Part = Writes;
 
     fn serve<'a>(self, writes: &'a Writes, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { Ok(writes.producer_outcome(ctx, &self).await?.0) })
+        Box::pin(async move { Ok(writes.producer_outcome(ctx, &self.0).await?.0) })
     }
 }
 

@@ -38,7 +38,6 @@ pub(crate) mod machines;
 mod mover;
 mod original;
 mod parts;
-mod position;
 mod receipt;
 mod records;
 pub(crate) mod sends;

@@ -5,18 +5,19 @@ use tidemill_partition_log::StoredBatch;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::Offset;
 
-use crate::{api::fifo::FifoMessage, coordinator::machine::Effects, limits};
+use super::message::Journaled;
+use crate::{coordinator::machine::Effects, limits};
 
 const VERSION: u8 = 1;
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// Only a batch with a single record is larger.
 const BATCH_BYTES: usize = 2 << 20;
 
-fn encode(change: &Change<FifoMessage>) -> Result<Vec<u8>, String> {
+fn encode(change: &Change<Journaled>) -> Result<Vec<u8>, String> {
     postcard::serialize_with_flavor(change, vec![VERSION]).map_err(|e| e.to_string())
 }
 
-fn decode(value: &[u8]) -> Result<Change<FifoMessage>, String> {
+fn decode(value: &[u8]) -> Result<Change<Journaled>, String> {
     let fields = value.strip_prefix(&[VERSION]).ok_or("a record has an unknown version")?;
     let (change, rest) = postcard::take_from_bytes(fields).map_err(|e| e.to_string())?;
     if rest.is_empty() { Ok(change) } else { Err("bytes follow a record's fields".to_owned()) }
@@ -24,7 +25,7 @@ fn decode(value: &[u8]) -> Result<Change<FifoMessage>, String> {
 
 /// Changes in order. Each is complete in itself, so a batch may end anywhere.
 #[derive(Default)]
-pub(crate) struct Changes(pub(super) Vec<Change<FifoMessage>>);
+pub(crate) struct Changes(pub(super) Vec<Change<Journaled>>);
 
 impl Changes {
     /// Those of a batch whose offsets are at least `from`.
@@ -78,7 +79,11 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::api::{Record, exchanges::Deduplication, fifo::FifoEnvelope};
+    use crate::api::{
+        Record,
+        exchanges::Deduplication,
+        fifo::{FifoEnvelope, FifoMessage},
+    };
 
     #[test]
     fn the_stored_form_is_stable() {
@@ -96,7 +101,7 @@ mod tests {
             },
         };
         let mut log = Vec::new();
-        let receipt = Journal::<FifoMessage>::default().accept(&topic, message, 0, &mut log);
+        let receipt = Journal::<Journaled>::default().accept(&topic, Journaled(message), 0, &mut log);
         log.extend([
             Change::Delivered(topic.clone(), 1),
             Change::Remembered(5, Original { receipt, accepted_ms: 1 }),

@@ -18,6 +18,7 @@ use tokio::{
 use super::{
     changes::Changes,
     deliver,
+    message::Journaled,
     owed::{Owed, Report},
 };
 use crate::{
@@ -35,7 +36,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The FIFO topics of one partition of the journal.
 pub(crate) struct FifoMachine {
-    pub(super) journal: Journal<FifoMessage>,
+    pub(super) journal: Journal<Journaled>,
     exchanges: Arc<Exchanges>,
     partition: PartitionId,
     /// The inbox of the task that delivers each topic's messages.
@@ -80,6 +81,7 @@ impl FifoMachine {
         messages: Vec<FifoMessage>,
         now: Now,
     ) -> (Changes, Result<Vec<FifoReceipt>, RequestError>) {
+        let messages: Vec<_> = messages.into_iter().map(Journaled).collect();
         let (mut changes, count) = (Changes::default(), messages.len());
         let receipts = self.check_room(topic, &messages, now).map(|()| {
             let accept = |message| self.journal.accept(topic, message, now.wall_ms, &mut changes.0);
@@ -92,7 +94,7 @@ impl FifoMachine {
         (changes, receipts)
     }
 
-    fn check_room(&self, topic: &FifoTopic, messages: &[FifoMessage], now: Now) -> Result<(), RequestError> {
+    fn check_room(&self, topic: &FifoTopic, messages: &[Journaled], now: Now) -> Result<(), RequestError> {
         let new =
             messages.iter().filter(|message| self.journal.original(topic, message, now.wall_ms).is_none());
         let (count, bytes) = new.fold((0, 0), |(count, bytes), message| (count + 1, bytes + message.size()));
@@ -129,7 +131,7 @@ impl FifoMachine {
         }
     }
 
-    fn send(&self, inbox: &mpsc::UnboundedSender<Arc<Owed>>, pending: Pending<FifoMessage>) {
+    fn send(&self, inbox: &mpsc::UnboundedSender<Arc<Owed>>, pending: Pending<Journaled>) {
         // If the task has failed, the next tick starts another.
         drop(inbox.send(Owed::new(pending, self.partition, self.reporter.clone())));
     }

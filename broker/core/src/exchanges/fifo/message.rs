@@ -1,8 +1,12 @@
 //! What the journal sees of a published message, and how that is routed.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    ops::Deref,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tidemill_fifo::{Entry, FifoTopic, Message};
 use tidemill_routing::SUBSCRIPTION_ARGUMENT;
 use tidemill_types::Settings;
@@ -24,7 +28,20 @@ use crate::{
 /// Covers the fixed fields of a message, and the names and IDs, which have limits.
 const ENTRY_BYTES: usize = 1_536;
 
-impl Message for FifoMessage {
+/// A message in the journal. It is stored exactly like the message itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Journaled(pub(super) FifoMessage);
+
+impl Deref for Journaled {
+    type Target = FifoMessage;
+
+    fn deref(&self) -> &FifoMessage {
+        &self.0
+    }
+}
+
+impl Message for Journaled {
     const WINDOW_MS: u64 = FIFO_WINDOW_MS;
 
     fn id(&self) -> Uuid {
@@ -37,11 +54,16 @@ impl Message for FifoMessage {
     }
 
     fn size(&self) -> usize {
-        let matched =
-            self.routing_headers.iter().map(|h| 64 + h.key.len() + h.value.as_ref().map_or(0, Bytes::len));
-        let envelope = self.envelope.start.len() + self.envelope.end.len();
-        ENTRY_BYTES + self.record.memory() + matched.sum::<usize>() + envelope
+        entry_bytes(self)
     }
+}
+
+/// The memory that the journal needs for the message.
+pub(super) fn entry_bytes(message: &FifoMessage) -> usize {
+    let matched =
+        message.routing_headers.iter().map(|h| 64 + h.key.len() + h.value.as_ref().map_or(0, Bytes::len));
+    let envelope = message.envelope.start.len() + message.envelope.end.len();
+    ENTRY_BYTES + message.record.memory() + matched.sum::<usize>() + envelope
 }
 
 /// The message as exchanges route it, without its envelope.
@@ -56,7 +78,7 @@ pub(super) fn routed(topic: &FifoTopic, message: &FifoMessage) -> RoutedMessage 
 }
 
 /// All copies share one envelope.
-pub(super) fn add_envelope(entry: Arc<Entry<FifoMessage>>) -> CopyHook {
+pub(super) fn add_envelope(entry: Arc<Entry<Journaled>>) -> CopyHook {
     let body: OnceLock<Bytes> = OnceLock::new();
     Arc::new(move |arguments: &Settings, copy: &mut Record| {
         let envelope = &entry.message.envelope;

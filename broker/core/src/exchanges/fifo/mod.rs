@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_fifo::{FifoTopic, Message};
+use tidemill_fifo::FifoTopic;
 use tidemill_record::partition_for_key;
 use tidemill_types::{
     BookieState, CleanupPolicy, Epoch, ErrorCode, MemberRole, PartitionId, exchange::ExchangeRecord,
@@ -86,7 +86,7 @@ impl Exchanges {
     ) -> BoxFuture<'a, Result<Vec<FifoReceipt>, RequestError>> {
         Box::pin(async move {
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
-            let bytes: usize = messages.iter().map(Message::size).sum();
+            let bytes: usize = messages.iter().map(message::entry_bytes).sum();
             if bytes > MAX_REQUEST_BYTES {
                 let why = format!("with their envelopes they take {bytes} bytes");
                 let allowed = format!("at most {MAX_REQUEST_BYTES} bytes");

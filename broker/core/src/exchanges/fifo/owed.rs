@@ -7,7 +7,8 @@ use tidemill_fifo::{Entry, FifoTopic, Pending};
 use tidemill_types::{PartitionId, exchange::Destination};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{api::fifo::FifoMessage, error::RequestError, queues::sends::once::Position};
+use super::message::Journaled;
+use crate::{error::RequestError, queues::sends::once::Position};
 
 /// What the journal must record about the topic's message with this sequence.
 pub(super) enum Report {
@@ -19,7 +20,7 @@ pub(super) enum Report {
 
 /// A durable message that is not delivered yet.
 pub(in crate::exchanges) struct Owed {
-    pub(super) entry: Arc<Entry<FifoMessage>>,
+    pub(super) entry: Arc<Entry<Journaled>>,
     pub(in crate::exchanges) position: Position,
     /// The lanes whose diversion is durable.
     diverted: Mutex<BTreeSet<u128>>,
@@ -28,7 +29,7 @@ pub(in crate::exchanges) struct Owed {
 
 impl Owed {
     pub(super) fn new(
-        Pending { entry, diverted }: Pending<FifoMessage>,
+        Pending { entry, diverted }: Pending<Journaled>,
         journal: PartitionId,
         reporter: mpsc::UnboundedSender<Report>,
     ) -> Arc<Self> {

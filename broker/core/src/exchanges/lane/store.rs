@@ -16,8 +16,8 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     exchanges::{BLOCKED_AFTER, retry::Sender},
+    full::Full,
     names::without_secret,
-    produce::Full,
     queues::sends::copies::Target,
     routing::BACKOFF,
 };

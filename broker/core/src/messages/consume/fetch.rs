@@ -12,7 +12,7 @@ use crate::{
     api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
     deadline::Deadline,
     error::RequestError,
-    fetch::originals,
+    fetch::{Fetch, originals},
     memory::Charge,
     messages::Messages,
     routing::Target,
@@ -171,7 +171,7 @@ async fn read(
     };
     let ctx = ctx.with_deadline(Deadline::within(TIMEOUT));
     // This needs no guard against a change of owner: the stream fetches from the new one regardless.
-    let found = match messages.router.call(&ctx, target, request, &messages.reads).await {
+    let found = match messages.router.call(&ctx, target, Fetch(request), &messages.reads).await {
         Ok(found) => found,
         Err(e) if e.code().retryable() => {
             let failed = wanted.iter().map(|w| (w.0, e.clone())).collect();

@@ -11,6 +11,7 @@ use crate::{
     api::{CheckMarks, PassedMarks},
     deadline::Deadline,
     error::RequestError,
+    groups::calls::AskMarks,
     messages::Messages,
     metadata::Metadata,
 };
@@ -157,5 +158,5 @@ async fn ask(
     request: CheckMarks,
 ) -> Result<PassedMarks, RequestError> {
     let route = messages.groups.coordinator_route(ctx, &request.group).await?;
-    messages.router.call_owner(ctx, &route, request, &messages.groups).await
+    messages.router.call_owner(ctx, &route, AskMarks(request), &messages.groups).await
 }

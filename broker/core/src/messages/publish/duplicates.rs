@@ -11,6 +11,7 @@ use crate::{
     access::RequestContext,
     api::{FetchPartition, FetchRequest, Isolation, Record},
     error::RequestError,
+    fetch::Fetch,
     messages::Messages,
     metadata::Topic,
 };
@@ -55,7 +56,7 @@ impl Destination<'_> {
             isolation: Isolation::ReadUncommitted,
             ..FetchRequest::default()
         };
-        let found = messages.router.call_owner(ctx, &route, request, &messages.reads).await?.pop();
+        let found = messages.router.call_owner(ctx, &route, Fetch(request), &messages.reads).await?.pop();
         let found = found.ok_or_else(|| RequestError::unexpected_response("read a batch"))?;
         let next = match found.error {
             Some(error) if error.code() == ErrorCode::Trimmed => found.log_start,

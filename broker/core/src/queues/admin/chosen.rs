@@ -8,13 +8,13 @@ use tidemill_queue::SkipReason;
 use super::QueueAdmin;
 use crate::{
     access::{RequestContext, Work},
+    api::position::Position,
     audit::Change,
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
     queues::{
         calls::requests::{DeleteChosen, RedriveChosen},
         catalog::{definition::Definition, grants::authorize_sources},
-        position::Position,
     },
 };
 

@@ -18,10 +18,10 @@ use crate::{
     api::{
         MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveError, RedriveSource, RedriveStatus,
         RedriveTask,
+        redrive_task::{CANCEL, LOST},
     },
     deadline::Deadline,
     error::RequestError,
-    queues::catalog::redrive_task::{CANCEL, LOST},
     stop::StopTokens,
 };
 

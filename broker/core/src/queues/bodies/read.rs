@@ -15,6 +15,7 @@ use crate::{
     access::RequestContext,
     api::{FetchPartition, FetchRequest},
     error::RequestError,
+    fetch::Fetch,
     limits,
     metadata::{Topic, name_of},
     queues::{
@@ -84,7 +85,7 @@ impl Bodies {
             (self.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?, id);
         // The records go into a cache that all receivers share.
         let own = ctx.elevated();
-        let fetch = self.router.call(&own, &route.0, request, &self.reads);
+        let fetch = self.router.call(&own, &route.0, Fetch(request), &self.reads);
         let fetched = self.router.while_owner(ctx, &route, fetch).await?.pop();
         let fetched = fetched.ok_or_else(|| RequestError::internal("fetch", "the response is empty"))?;
         if let Some(error) = fetched.error {

@@ -15,11 +15,12 @@ use crate::{
     api::{
         AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
         Record, Redriven, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
+        position::Position,
     },
     groups::dead_letters::Reach,
     peers::Service,
     produce::{Measured, MoveTerms},
-    queues::{position::Position, receipt::Receipt},
+    queues::receipt::Receipt,
     routing::{GroupCoordinator, Owner, declare_requests},
 };
 

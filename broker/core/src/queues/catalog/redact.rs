@@ -5,10 +5,10 @@ use std::sync::Arc;
 use tidemill_queue::keys;
 use tidemill_types::{GroupName, Settings};
 
-use super::{Catalog, definition::Definition, grants::sees_topic, share_config::PREFIX as SETTINGS_PREFIX};
+use super::{Catalog, definition::Definition, grants::sees_topic};
 use crate::{
     access::RequestContext,
-    api::{QueueInfo, RedriveTask},
+    api::{QueueInfo, RedriveTask, share_config::PREFIX as SETTINGS_PREFIX},
 };
 
 /// Removes the topics that `sees` rejects from the settings of a queue, or from those that a share group has until it is one.

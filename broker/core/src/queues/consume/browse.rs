@@ -5,14 +5,13 @@ use futures::future::BoxFuture;
 use super::Consumers;
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
-    api::{BrowseQueueRequest, MessagePage},
+    api::{BrowseQueueRequest, MessagePage, position::Position},
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
     queues::{
         bounds::{DEFAULT_BYTES, MAX_BYTES, limit_or},
         calls::requests::Browse,
         catalog::grants::authorize_reader,
-        position::Position,
     },
 };
 

@@ -12,14 +12,11 @@ use tidemill_types::{GroupName, PartitionId};
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
-    api::{ListedMessage, MessagePage, ReceivedMessage},
+    api::{ListedMessage, MessagePage, ReceivedMessage, position::Position},
     deadline::Deadline,
     error::RequestError,
     metadata::{Topic, name_of},
-    queues::{
-        calls::requests::Browse, catalog::definition::Definition, headers, position::Position,
-        receipt::Receipts, records,
-    },
+    queues::{calls::requests::Browse, catalog::definition::Definition, headers, receipt::Receipts, records},
 };
 
 /// The most that one page reads of a partition's unread records.

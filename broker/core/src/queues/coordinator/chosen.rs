@@ -12,12 +12,12 @@ use super::{
 };
 use crate::{
     access::RequestContext,
+    api::position::Position,
     error::RequestError,
     queues::{
         calls::{requests::RedriveChosen, wire::Outcomes},
         catalog::{definition::Definition, grants::authorize_redrive_target},
         machines::activity::{Activity, disk_full},
-        position::Position,
     },
 };
 

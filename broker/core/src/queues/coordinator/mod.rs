@@ -18,7 +18,6 @@ pub(super) mod redrive;
 mod redrive_group;
 mod redrive_room;
 mod selection;
-mod share_holder;
 mod share_offsets;
 pub(super) mod share_records;
 #[cfg(test)]

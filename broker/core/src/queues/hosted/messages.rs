@@ -8,8 +8,8 @@ use tidemill_record::{Header, Record};
 
 use crate::{
     api,
+    full::Full,
     memory::{Charge, Holder, Pools},
-    produce::Full,
     queues::records,
 };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tidemill_types::{ErrorCode, PartitionId};
 
-use crate::{error::RequestError, metadata::Topic, produce::Full};
+use crate::{error::RequestError, full::Full, metadata::Topic};
 
 /// Whether an error lasts until somebody frees space or changes the configuration.
 pub(super) fn is_refusal(error: &RequestError) -> bool {

@@ -14,7 +14,7 @@ use super::partition::PartitionMover;
 use crate::{
     api::Record,
     error::RequestError,
-    produce::Full,
+    full::Full,
     queues::{
         records::{encode, encoded_size},
         sends::copies::Sink,

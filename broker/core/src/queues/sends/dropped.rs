@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::Sends;
 use crate::{
-    access::RequestContext, deadline::Deadline, error::RequestError, names::without_secret,
-    produce::refusing_queue, queues::calls::requests::CountRefused,
+    access::RequestContext, deadline::Deadline, error::RequestError, full::refusing_queue,
+    names::without_secret, queues::calls::requests::CountRefused,
 };
 
 /// A queue is logged at most once in this time.

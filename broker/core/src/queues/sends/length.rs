@@ -8,8 +8,9 @@ use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
+    full::queue_full,
     metadata::Topic,
-    produce::{Demand, LengthCheck, queue_full},
+    produce::{Demand, LengthCheck},
     queues::{
         calls::wire,
         catalog::definition::Definition,

@@ -19,8 +19,9 @@ use crate::{
     access::RequestContext,
     api::{Header, Record, exchanges::Deduplication},
     error::RequestError,
+    full::Full,
     metadata::Topic,
-    produce::{Full, LengthCheck},
+    produce::LengthCheck,
     queues::{
         bounds::check_id,
         calls::wire::LastField,

@@ -8,9 +8,9 @@ use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
+    full::{Full, temporary_full},
     metadata::UsagePath,
     metrics::usage::{Direction, Place},
-    produce::{Full, temporary_full},
     queues::{
         calls::{requests::Put, wire::unexpected},
         records::encoded_size,

@@ -10,9 +10,9 @@ use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, TopicName, Ve
 use super::{ShareGroups, limit};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::ShareConfig,
+    api::{ShareConfig, share_config::has_fixed_topics},
     error::RequestError,
-    queues::catalog::{definition, grants::authorize_config, share_config::has_fixed_topics},
+    queues::catalog::{definition, grants::authorize_config},
 };
 
 /// Attempts to change a group that others change at the same time.

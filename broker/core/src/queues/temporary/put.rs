@@ -8,7 +8,7 @@ use super::TemporaryQueues;
 use crate::{
     access::RequestContext,
     error::RequestError,
-    produce::{Full, temporary_full},
+    full::{Full, temporary_full},
     queues::{
         calls::requests::Put,
         catalog::definition::unknown_queue,
