@@ -6,9 +6,13 @@ use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Route
 
 /// What a part needs to serve this broker's partitions and to reach those of others.
 #[derive(Clone)]
-pub(crate) struct Common {
-    pub(crate) node: Arc<Node>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) ownership: Arc<Ownership>,
-    pub(crate) router: Arc<Router>,
+pub struct Common {
+    /// This broker's identity, configuration, clock and metrics.
+    pub node: Arc<Node>,
+    /// The metadata and its quorum.
+    pub metadata: Arc<Metadata>,
+    /// The partitions that this broker owns.
+    pub ownership: Arc<Ownership>,
+    /// The way to other brokers.
+    pub router: Arc<Router>,
 }

@@ -123,7 +123,8 @@ impl RequestError {
         Err(Self::invalid_because(field, &why, &format!("{min} to {max}")))
     }
 
-    pub(crate) fn unknown_topic(name: &str) -> Self {
+    /// `UNKNOWN_TOPIC` for the topic with this name.
+    pub fn unknown_topic(name: &str) -> Self {
         Self::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
     }
 
@@ -148,11 +149,13 @@ impl RequestError {
         e
     }
 
-    pub(crate) fn no_owner(partition: &str) -> Self {
+    /// `NO_OWNER` for a partition that no broker owns.
+    pub fn no_owner(partition: &str) -> Self {
         Self::new(ErrorCode::NoOwner, format!("{partition} has no owner right now"))
     }
 
-    pub(crate) fn opening(partition: &str) -> Self {
+    /// `NO_OWNER` for a partition that this broker is still taking over.
+    pub fn opening(partition: &str) -> Self {
         Self::new(ErrorCode::NoOwner, format!("{partition} is being taken over by this broker"))
     }
 
@@ -162,7 +165,8 @@ impl RequestError {
         Self::new(ErrorCode::NotReady, format!("this broker is not ready: {why}"))
     }
 
-    pub(crate) fn stopping() -> Self {
+    /// The error of a broker that is stopping.
+    pub fn stopping() -> Self {
         Self::not_ready("it is stopping")
     }
 
@@ -173,11 +177,13 @@ impl RequestError {
         Self::new(ErrorCode::NotReady, why).with_subcode(Subcode::CONNECTION_RENEWED)
     }
 
-    pub(crate) fn overloaded(why: impl Into<String>) -> Self {
+    /// `OVERLOADED` with this message.
+    pub fn overloaded(why: impl Into<String>) -> Self {
         Self::new(ErrorCode::Overloaded, why)
     }
 
-    pub(crate) fn outcome_unknown(why: impl Into<String>) -> Self {
+    /// `OUTCOME_UNKNOWN` with this message.
+    pub fn outcome_unknown(why: impl Into<String>) -> Self {
         Self::new(ErrorCode::OutcomeUnknown, why)
     }
 
@@ -208,17 +214,17 @@ impl RequestError {
     }
 
     /// The quorum's response to `action` has the wrong type or length.
-    pub(crate) fn unexpected_response(action: &str) -> Self {
+    pub fn unexpected_response(action: &str) -> Self {
         Self::internal(action, "unexpected response from the metadata quorum")
     }
 
     /// The quorum did not respond to `action`.
-    pub(crate) fn quorum(action: &str, e: &MetaError) -> Self {
+    pub fn quorum(action: &str, e: &MetaError) -> Self {
         Self::new(e.code(), format!("{action}: {e}"))
     }
 
     /// The quorum rejected `action`.
-    pub(crate) fn rejected(action: &str, r: &Rejection) -> Self {
+    pub fn rejected(action: &str, r: &Rejection) -> Self {
         let code = match r {
             Rejection::SessionExpired => ErrorCode::SessionExpired,
             Rejection::OutcomeUnknown => ErrorCode::OutcomeUnknown,
@@ -253,12 +259,12 @@ impl RequestError {
     }
 
     /// `action` would take a tenant beyond a limit, which `why` names.
-    pub(crate) fn tenant_limit(action: &str, why: &str) -> Self {
+    pub fn tenant_limit(action: &str, why: &str) -> Self {
         Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::TENANT_LIMIT)
     }
 
     /// `action` would change a topic that is read-only, for the reason `why`.
-    pub(crate) fn read_only(action: &str, why: &str) -> Self {
+    pub fn read_only(action: &str, why: &str) -> Self {
         Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::TOPIC_READ_ONLY)
     }
 
@@ -286,7 +292,7 @@ impl RequestError {
     }
 
     /// Whether a limit or a setting refused a write. An earlier attempt can have stored its records before that applied.
-    pub(crate) fn refuses_new_records(&self) -> bool {
+    pub fn refuses_new_records(&self) -> bool {
         matches!(self.code(), ErrorCode::DiskFull | ErrorCode::MessageTooLarge)
             || self.has_subcode(Subcode::QUEUE_FULL)
             || self.is_over_limit()
@@ -295,19 +301,20 @@ impl RequestError {
     }
 
     /// Whether a write was refused because its topic has grown. Its owner has looked for a duplicate first.
-    pub(crate) fn is_outdated(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         self.has_subcode(Subcode::TOPIC_GROWN)
     }
 
     /// Batch number `index` of a request is malformed.
-    pub(crate) fn batch(index: usize, e: &BatchError) -> Self {
+    pub fn batch(index: usize, e: &BatchError) -> Self {
         let field = format!("batches[{index}]");
         Self::new(e.error_code(), format!("{field}: {e}"))
             .with_field(&field, &e.allowed())
             .with("batch_error", e.code())
     }
 
-    pub(crate) fn with(mut self, key: &str, value: impl Into<String>) -> Self {
+    /// Adds an entry to the error's metadata.
+    pub fn with(mut self, key: &str, value: impl Into<String>) -> Self {
         self.0.extra.push((key.to_owned(), value.into()));
         self
     }
@@ -325,22 +332,26 @@ impl RequestError {
         self.0.extra.iter().any(|(key, value)| key == Subcode::METADATA_KEY && value == subcode.wire())
     }
 
-    pub(crate) fn with_field(mut self, field: &str, allowed: &str) -> Self {
+    /// Names the invalid field, and what it allows.
+    pub fn with_field(mut self, field: &str, allowed: &str) -> Self {
         self.0.field = Some((field.to_owned(), allowed.to_owned()));
         self
     }
 
-    pub(crate) fn with_expected_sequence(mut self, sequence: i32) -> Self {
+    /// Adds the sequence number that the partition expects.
+    pub fn with_expected_sequence(mut self, sequence: i32) -> Self {
         self.0.expected_sequence = Some(sequence);
         self
     }
 
-    pub(crate) fn with_log(mut self, start: Offset, end: Offset) -> Self {
+    /// Adds the start and the end of the partition's log.
+    pub fn with_log(mut self, start: Offset, end: Offset) -> Self {
         self.0.log = Some((start, end));
         self
     }
 
-    pub(crate) fn with_retry(mut self, after: std::time::Duration) -> Self {
+    /// Adds how long the client should wait before a retry.
+    pub fn with_retry(mut self, after: std::time::Duration) -> Self {
         self.0.retry_after_ms = Some(u32::try_from(after.as_millis()).unwrap_or(u32::MAX));
         self
     }

@@ -9,7 +9,7 @@ const QUEUE_KEY: &str = "queue";
 
 /// The cause of a `QUEUE_FULL`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Full {
+pub enum Full {
     /// The user's length limit.
     Length,
     /// The length limit, while consumers are about to make room.
@@ -36,12 +36,13 @@ impl Full {
     }
 
     /// `None` for any other error.
-    pub(crate) fn of(error: &RequestError) -> Option<Self> {
+    pub fn of(error: &RequestError) -> Option<Self> {
         let named = || Self::ALL.into_iter().find(|cause| extra(error, CAUSE_KEY) == Some(cause.name()));
         error.has_subcode(Subcode::QUEUE_FULL).then(|| named().unwrap_or(Self::State))
     }
 
-    pub(crate) fn error(self, why: String) -> RequestError {
+    /// A `QUEUE_FULL` with this cause and message.
+    pub fn error(self, why: String) -> RequestError {
         RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL).with(CAUSE_KEY, self.name())
     }
 }
@@ -51,7 +52,7 @@ fn extra<'a>(error: &'a RequestError, key: &str) -> Option<&'a str> {
 }
 
 /// The error for a message that a stored queue refuses at its length limit.
-pub(crate) fn queue_full(queue: &GroupName) -> RequestError {
+pub fn queue_full(queue: &GroupName) -> RequestError {
     let why = format!(
         "queue {queue} is at its length limit and refuses the message. Send again after some have left"
     );
@@ -59,7 +60,7 @@ pub(crate) fn queue_full(queue: &GroupName) -> RequestError {
 }
 
 /// The error for a message that a temporary queue refuses.
-pub(crate) fn temporary_full(name: &GroupName, cause: Full) -> RequestError {
+pub fn temporary_full(name: &GroupName, cause: Full) -> RequestError {
     let why = match cause {
         Full::Length | Full::Credit => "it is at its length limit. Send again after some have left",
         Full::Unread => {
@@ -73,7 +74,7 @@ pub(crate) fn temporary_full(name: &GroupName, cause: Full) -> RequestError {
 }
 
 /// The queue of a [`queue_full`]. It need not be the one that the message was sent to, because queues can share a topic.
-pub(crate) fn refusing_queue(error: &RequestError) -> Option<GroupName> {
+pub fn refusing_queue(error: &RequestError) -> Option<GroupName> {
     GroupName::new(extra(error, QUEUE_KEY).filter(|_| error.is_length_limit())?).ok()
 }
 

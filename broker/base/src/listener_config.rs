@@ -11,7 +11,7 @@ use crate::{
 
 impl BrokerConfig {
     /// The address that clients are given for each enabled listener.
-    pub(crate) fn listener_addresses(&self) -> Result<BTreeMap<String, Endpoint>, ConfigError> {
+    pub fn listener_addresses(&self) -> Result<BTreeMap<String, Endpoint>, ConfigError> {
         let mut addresses = BTreeMap::new();
         for (listener, key, listen, advertise) in [
             (ListenerName::ADVERTISED, "kafka-advertise", self.kafka_listen, &self.kafka_advertise),

@@ -89,7 +89,7 @@ impl Table for StoredAddresses {
 }
 
 /// Publishes `addresses` in each of the broker's sessions, and follows those of the other brokers.
-pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
+pub async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
     let background = directory.node.background();
     let task = background.task("advertised listeners").on_change(directory.metadata.mirror().changed());
     let publishing = task
@@ -102,7 +102,8 @@ pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<Str
 }
 
 impl Directory {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
         Self {
             advertised: CancellationToken::new(),
             advertising_error: Mutex::default(),
@@ -137,7 +138,7 @@ impl Directory {
     }
 
     /// Why the last attempt to publish this broker's addresses failed, if it did.
-    pub(crate) fn advertising_error(&self) -> Option<String> {
+    pub fn advertising_error(&self) -> Option<String> {
         self.advertising_error.lock().clone()
     }
 

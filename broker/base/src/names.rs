@@ -17,7 +17,7 @@ pub fn topic_name(name: &str) -> Result<TopicName, RequestError> {
 }
 
 /// Validates the name of a topic that a client may write to or change. `field` names it in the error.
-pub(crate) fn user_topic_name(field: &str, name: &str) -> Result<TopicName, RequestError> {
+pub fn user_topic_name(field: &str, name: &str) -> Result<TopicName, RequestError> {
     let name = topic_name(name)?;
     if name.is_internal() {
         let why = format!("{} is reserved for internal topics", quoted(name.as_str()));
@@ -46,7 +46,7 @@ pub fn is_generated_queue_name(name: &str) -> bool {
 }
 
 /// A name as logs and other clients may see it: a generated one loses its random part.
-pub(crate) fn without_secret(name: &str) -> String {
+pub fn without_secret(name: &str) -> String {
     match name.rsplit_once('.').filter(|_| is_generated_queue_name(name)) {
         Some((public, _)) => format!("{public}.***"),
         None => name.to_owned(),
@@ -54,7 +54,7 @@ pub(crate) fn without_secret(name: &str) -> String {
 }
 
 /// Refuses a generated name for anything that is stored, because using such a name needs no grant.
-pub(crate) fn check_not_generated(name: &GroupName) -> Result<(), RequestError> {
+pub fn check_not_generated(name: &GroupName) -> Result<(), RequestError> {
     if !is_generated_queue_name(name.as_str()) {
         return Ok(());
     }

@@ -1,7 +1,8 @@
 //! What every part of a broker knows about the broker itself.
 
-#[cfg(test)]
-pub(crate) mod test_support;
+#[cfg(any(test, feature = "test-util"))]
+#[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests call it")]
+pub mod test_support;
 
 use std::sync::Arc;
 
@@ -32,7 +33,8 @@ pub struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(
+    /// Creates the part. The member ID follows from the cluster and the configured name.
+    pub fn new(
         config: BrokerConfig,
         cluster: ClusterId,
         clock: Arc<dyn Clock>,
@@ -62,7 +64,7 @@ impl Node {
     }
 
     /// Limits the audit lines about the temporary queues of callers that are no users.
-    pub(crate) fn temporary_lines(&self) -> &LineLimit {
+    pub fn temporary_lines(&self) -> &LineLimit {
         &self.temporary_lines
     }
 
@@ -95,33 +97,38 @@ impl Node {
         self.clock.realtime_ms()
     }
 
-    pub(crate) fn config(&self) -> &BrokerConfig {
+    /// This broker's configuration.
+    pub fn config(&self) -> &BrokerConfig {
         &self.config
     }
 
     /// This broker's id in the quorum.
-    pub(crate) fn member(&self) -> MemberId {
+    pub fn member(&self) -> MemberId {
         self.member
     }
 
-    pub(crate) fn clock(&self) -> &Arc<dyn Clock> {
+    /// This broker's clock.
+    pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
     }
 
-    pub(crate) fn metrics(&self) -> &BrokerMetrics {
+    /// This broker's metrics.
+    pub fn metrics(&self) -> &BrokerMetrics {
         &self.metrics
     }
 
-    pub(crate) fn memory(&self) -> &Arc<Memory> {
+    /// This broker's memory budget.
+    pub fn memory(&self) -> &Arc<Memory> {
         &self.memory
     }
 
-    pub(crate) fn pools(&self) -> &Pools {
+    /// The pools of that budget.
+    pub fn pools(&self) -> &Pools {
         self.memory.pools()
     }
 
     /// Cancelled once all partitions are handed over. Long polls and streams then end.
-    pub(crate) fn stopping(&self) -> &CancellationToken {
+    pub fn stopping(&self) -> &CancellationToken {
         &self.stopping
     }
 }

@@ -22,16 +22,16 @@ pub type Forwarded<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
 /// A set of requests between brokers that the core encodes and decodes itself. A front only carries their bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// For [`Exchanges::serve_queue_request`](crate::Exchanges::serve_queue_request). A transport failure is `OUTCOME_UNKNOWN`.
+    /// For `Exchanges::serve_queue_request`. A transport failure is `OUTCOME_UNKNOWN`.
     Queues,
-    /// For [`Transactions::serve_transaction_request`](crate::Transactions::serve_transaction_request). A transport failure is
+    /// For `Transactions::serve_transaction_request`. A transport failure is
     /// `OUTCOME_UNKNOWN`.
     Transactions,
-    /// For [`Mirrors::serve_request`](crate::Mirrors::serve_request).
+    /// For `Mirrors::serve_request`.
     Mirrors,
-    /// For [`Recovery::serve_step`](crate::Recovery::serve_step).
+    /// For `Recovery::serve_step`.
     Recovery,
-    /// For [`Statistics::serve_report`](crate::Statistics::serve_report).
+    /// For `Statistics::serve_report`.
     Statistics,
 }
 
@@ -76,7 +76,7 @@ pub trait Peers: Send + Sync + 'static {
     /// progress with `OUTCOME_UNKNOWN`.
     fn set_relay(&self, address: &str, relay: Option<&str>);
 
-    /// [`Reads::list_offsets`](crate::Reads::list_offsets) on another broker.
+    /// `Reads::list_offsets` on another broker.
     fn list_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -99,7 +99,7 @@ pub trait Peers: Send + Sync + 'static {
         group: &'a GroupName,
     ) -> Forwarded<'a, v1::DescribeGroupResponse>;
 
-    /// [`Groups::reset_offsets`](crate::Groups::reset_offsets) on another broker. A transport failure is `OUTCOME_UNKNOWN`.
+    /// `Groups::reset_offsets` on another broker. A transport failure is `OUTCOME_UNKNOWN`.
     fn reset_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -107,7 +107,7 @@ pub trait Peers: Send + Sync + 'static {
         request: ResetRequest,
     ) -> Forwarded<'a, v1::ResetOffsetsResponse>;
 
-    /// [`Diagnostics::problems`](crate::Diagnostics::problems) of another broker, and its own warnings.
+    /// `Diagnostics::problems` of another broker, and its own warnings.
     fn problems<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -123,7 +123,7 @@ pub trait Peers: Send + Sync + 'static {
         partition: u32,
     ) -> Forwarded<'a, OwnerStatus>;
 
-    /// [`Admin::delete_records`](crate::Admin::delete_records) on another broker.
+    /// `Admin::delete_records` on another broker.
     fn delete_records<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -144,7 +144,7 @@ pub trait Peers: Send + Sync + 'static {
         routed_over: u32,
     ) -> Forwarded<'a, ProduceOutcome>;
 
-    /// [`Writes::producer_outcome`](crate::Writes::producer_outcome) on another broker.
+    /// `Writes::producer_outcome` on another broker.
     fn producer_outcome<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -161,7 +161,7 @@ pub trait Peers: Send + Sync + 'static {
         request: Bytes,
     ) -> Forwarded<'a, Bytes>;
 
-    /// [`Reads::fetch`](crate::Reads::fetch) on another broker.
+    /// `Reads::fetch` on another broker.
     fn fetch<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -169,7 +169,7 @@ pub trait Peers: Send + Sync + 'static {
         request: FetchRequest,
     ) -> Forwarded<'a, Vec<FetchedPartition>>;
 
-    /// [`Groups::subscribe`](crate::Groups::subscribe) on another broker. The deadline applies only to opening the stream.
+    /// `Groups::subscribe` on another broker. The deadline applies only to opening the stream.
     fn subscribe<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -177,7 +177,7 @@ pub trait Peers: Send + Sync + 'static {
         requests: BoxStream<'static, SubscribeRequest>,
     ) -> Forwarded<'a, BoxStream<'static, Result<Assignment, RequestError>>>;
 
-    /// [`Groups::check_marks`](crate::Groups::check_marks) on another broker.
+    /// `Groups::check_marks` on another broker.
     fn check_marks<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -185,7 +185,7 @@ pub trait Peers: Send + Sync + 'static {
         request: CheckMarks,
     ) -> Forwarded<'a, PassedMarks>;
 
-    /// [`Groups::leave_group`](crate::Groups::leave_group) on another broker.
+    /// `Groups::leave_group` on another broker.
     fn leave_group<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -193,7 +193,7 @@ pub trait Peers: Send + Sync + 'static {
         leave: Leave,
     ) -> Forwarded<'a, ()>;
 
-    /// [`Groups::commit_offsets`](crate::Groups::commit_offsets) on another broker.
+    /// `Groups::commit_offsets` on another broker.
     fn commit_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -210,7 +210,7 @@ pub trait Peers: Send + Sync + 'static {
         partitions: Vec<PartitionRef>,
     ) -> Forwarded<'a, Vec<Result<Option<Offset>, RequestError>>>;
 
-    /// [`Groups::export_offsets`](crate::Groups::export_offsets) on another broker.
+    /// `Groups::export_offsets` on another broker.
     fn export_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -218,7 +218,7 @@ pub trait Peers: Send + Sync + 'static {
         partition: u32,
     ) -> Forwarded<'a, Vec<tidemill_types::restore::GroupOffsets>>;
 
-    /// [`Offload::partition_tiers`](crate::Offload::partition_tiers) on another broker.
+    /// `Offload::partition_tiers` on another broker.
     fn partition_tiers<'a>(
         &'a self,
         ctx: &'a RequestContext,

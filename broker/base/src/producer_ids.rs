@@ -15,24 +15,25 @@ const RANGE: u32 = 1_000;
 const LAST_EPOCH: i32 = 32_766;
 
 /// Hands out producer ids.
-pub(crate) struct ProducerIds {
+pub struct ProducerIds {
     metadata: Arc<Metadata>,
     /// The rest of the current range.
     range: tokio::sync::Mutex<std::ops::Range<i64>>,
 }
 
 impl ProducerIds {
-    pub(crate) fn new(metadata: Arc<Metadata>) -> Self {
+    /// Creates the part, which has no range yet.
+    pub fn new(metadata: Arc<Metadata>) -> Self {
         Self { range: tokio::sync::Mutex::default(), metadata }
     }
 
     /// An id that was never used. If the quorum's response is lost, only a range is wasted.
-    pub(crate) async fn next(&self) -> Result<i64, RequestError> {
+    pub async fn next(&self) -> Result<i64, RequestError> {
         self.next_of(0, NonZeroU32::MIN).await
     }
 
     /// An unused id that leaves the remainder `index` when divided by `count`. The ids before it are skipped.
-    pub(crate) async fn next_of(&self, index: u32, count: NonZeroU32) -> Result<i64, RequestError> {
+    pub async fn next_of(&self, index: u32, count: NonZeroU32) -> Result<i64, RequestError> {
         let fits = |id: &i64| id % i64::from(count.get()) == i64::from(index);
         let mut range = self.range.lock().await;
         if let Some(id) = range.find(fits) {
@@ -58,14 +59,14 @@ impl ProducerIds {
 ///
 /// Kafka and every Tidemill count from 0, so a commit that is repeated after a move could otherwise name the producer that has the
 /// same transactional id here (T11). The result is above all ids that the quorum allocates, and a JSON number holds it exactly.
-pub(crate) fn in_cluster(id: i64, cluster: ClusterId, count: NonZeroU32) -> i64 {
+pub fn in_cluster(id: i64, cluster: ClusterId, count: NonZeroU32) -> i64 {
     const LEAST: u64 = 1 << 41;
     let steps = LEAST + cluster.0.as_u64_pair().1 % LEAST;
     id.saturating_add(steps.cast_signed().saturating_mul(count.get().into()))
 }
 
 /// The producer's next epoch; `None` if its epochs are used up.
-pub(crate) fn next_epoch(ProducerId { id, epoch }: ProducerId) -> Result<Option<ProducerId>, RequestError> {
+pub fn next_epoch(ProducerId { id, epoch }: ProducerId) -> Result<Option<ProducerId>, RequestError> {
     if id < 0 {
         let allowed = "an id that the cluster issued, or none for a new producer";
         return Err(RequestError::invalid("producer_id", id, allowed));

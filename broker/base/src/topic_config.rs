@@ -10,11 +10,11 @@ use tidemill_types::{
 use crate::{config::BrokerConfig, error::RequestError, limits, topic_settings};
 
 /// The replication, as `COPIES/ACK_QUORUM`, of a topic that has a single replica only because the brokers allow no more.
-pub(crate) const WANTED_REPLICATION: &str = "annotation.wanted-replication";
+pub const WANTED_REPLICATION: &str = "annotation.wanted-replication";
 
 /// [`tidemill_topic_config::apply`], with the replication clamped to what the cluster can hold. A topic that was clamped to a single
 /// replica gets what it asked for as soon as that fits. A protected topic remembers its default retention.
-pub(crate) fn apply(
+pub fn apply(
     mut config: TopicConfig,
     changes: &HashMap<String, String>,
     broker: &BrokerConfig,
@@ -40,7 +40,7 @@ fn wanted_replication(config: &TopicConfig) -> Option<Replication> {
 }
 
 /// Replaces the annotations and the mirror's keys of `config` with those of `stored`, so that comparing the two ignores them.
-pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig) -> TopicConfig {
+pub fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig) -> TopicConfig {
     let is_kept = |key: &str| topic_settings::is_annotation(key) || MIRROR_KEYS.contains(&key);
     let own = config.settings.iter().filter(|(key, _)| !is_kept(key));
     let annotations = stored.settings.iter().filter(|(key, _)| is_kept(key));
@@ -49,21 +49,21 @@ pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig)
 }
 
 /// The age at which a topic's records are deleted, if there is one.
-pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
+pub fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
     let own = config.retention_ms.and_then(|ms| u64::try_from(ms).ok());
     (config.cleanup.policy.deletes() && config.retention_ms != Some(i64::MAX))
         .then_some(own.unwrap_or(config.default_retention_ms(broker.retention_ms)))
 }
 
 /// The age at which a record can be deleted although a group has not read it. Acknowledgements wait only for the default retention.
-pub(crate) fn unread_retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
+pub fn unread_retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
     let deletes_on_ack = config.settings.parse(topic_settings::DELETE_ON_ACK) == Some(true);
     let waited_ms = deletes_on_ack.then(|| config.default_retention_ms(broker.retention_ms));
     retention_ms(config, broker).into_iter().chain(waited_ms).min()
 }
 
 /// All keys with their effective values. No limit is told as an empty value.
-pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
+pub fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
     let or = |v: Option<u64>, default: u64| v.unwrap_or(default).to_string();
     let positive = |v: Option<i64>| v.and_then(|v| u64::try_from(v).ok());
     let default_ms = config.default_retention_ms(broker.retention_ms);

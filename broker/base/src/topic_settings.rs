@@ -4,7 +4,7 @@ pub use tidemill_topic_config::settings::*;
 use tidemill_types::TopicConfig;
 
 /// It is `true` on the topic of a stream.
-pub(crate) const STREAM_KEY: &str = "annotation.stream";
+pub const STREAM_KEY: &str = "annotation.stream";
 
 /// Whether the topic is an AMQP stream.
 #[must_use]

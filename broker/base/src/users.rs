@@ -94,7 +94,8 @@ impl Users {
     /// one: 4,000 users and grants of about 1 KiB each.
     pub const PAGE_BYTES: usize = 4 << 20;
 
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, access: Arc<Access>) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, access: Arc<Access>) -> Self {
         Self { access, node, metadata }
     }
 

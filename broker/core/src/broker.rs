@@ -2,6 +2,17 @@
 
 use std::sync::{Arc, OnceLock};
 
+use tidemill_broker_base::{
+    access::Access, api::schemas::SchemaParser, availability::Availability, common::Common,
+    error::RequestError, listeners::Directory, memory::Memory, metadata::Metadata, node::Node,
+    ownership::Ownership, peers::Peers, producer_ids::ProducerIds, routing::Router, schemas::Schemas,
+    tenants::Tenants, users::Users,
+};
+use tidemill_broker_queues::{Catalog, QueueCalls, Queues};
+use tidemill_broker_topics::{
+    admin::Admin, control::Control, fetch::Reads, groups::Groups, messages::Messages, produce::Writes,
+    transactions::Transactions,
+};
 use tidemill_meta_client::MetaClient;
 use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
@@ -9,36 +20,12 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    access::Access,
-    admin::Admin,
-    api::schemas::SchemaParser,
-    availability::Availability,
     bucket::{Bucket, Offload, recovery::Recovery},
-    common::Common,
-    control::Control,
-    error::RequestError,
     exchanges::Exchanges,
-    fetch::Reads,
-    groups::Groups,
     health::Diagnostics,
-    listeners::Directory,
-    memory::Memory,
-    messages::Messages,
-    metadata::Metadata,
     mirrors::Mirrors,
-    node::Node,
-    ownership::Ownership,
-    peers::Peers,
     policies::Policies,
-    produce::Writes,
-    producer_ids::ProducerIds,
-    queues::{self, Catalog, QueueCalls, Queues},
-    routing::Router,
-    schemas::Schemas,
     statistics::Statistics,
-    tenants::Tenants,
-    transactions::Transactions,
-    users::Users,
 };
 
 /// A broker that has found its metadata quorum. It only holds its parts, whose methods are the operations that fronts call.
@@ -85,8 +72,12 @@ impl Broker {
         let node = Arc::new(node);
         let metadata = Arc::new(Metadata::new(node.clone(), client));
         let users = Arc::new(Users::new(node.clone(), metadata.clone(), access.clone()));
-        let schemas =
-            Arc::new(Schemas::new(node.clone(), metadata.clone(), parser, queues::dead_letter_topics));
+        let schemas = Arc::new(Schemas::new(
+            node.clone(),
+            metadata.clone(),
+            parser,
+            tidemill_broker_queues::dead_letter_topics,
+        ));
         let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
         let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
@@ -129,7 +120,7 @@ impl Broker {
         ));
         let admin = Arc::new(Admin::new(common.clone()));
         let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
-        let queues = Queues::assemble(queues::Base {
+        let queues = Queues::assemble(tidemill_broker_queues::Base {
             node: node.clone(),
             metadata: metadata.clone(),
             ownership: ownership.clone(),

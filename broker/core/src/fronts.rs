@@ -1,10 +1,11 @@
 //! Fronts other than the primary one: how they start and stop with the broker.
 
 use futures::{FutureExt, future::BoxFuture};
+use tidemill_broker_base::{metrics::listeners::ListenerMetrics, stop::StopTokens};
 use tidemill_runtime::{Metrics, Supervisor};
 use tokio_util::task::TaskTracker;
 
-use crate::{broker::BrokerSlot, lifecycle::Frontend, metrics::listeners::ListenerMetrics, stop::StopTokens};
+use crate::{broker::BrokerSlot, lifecycle::Frontend};
 
 /// What a [`Front`] gets from the broker that it serves.
 #[derive(Clone)]

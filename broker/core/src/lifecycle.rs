@@ -7,6 +7,23 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::Access,
+    api::schemas::SchemaParser,
+    availability::{self, State},
+    config::{AuthMode, BrokerConfig, ConfigError},
+    memory::Memory,
+    metrics::BrokerMetrics,
+    node::Node,
+    ownership::{
+        Ownership,
+        manager::{self, Ended},
+    },
+    peers::Peers,
+    quorum::{CurrentSession, QuorumAccess},
+    stop::StopTokens,
+};
+use tidemill_broker_topics::groups;
 use tidemill_ledger::{LedgerClient, LedgerConfig};
 use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaError, RenewalReport, Session, check_floor};
 use tidemill_partition_log::{LogContext, PartitionLogConfig};
@@ -23,23 +40,8 @@ use tidemill_types::{
 use uuid::Uuid;
 
 use crate::{
-    access::Access,
-    api::schemas::SchemaParser,
-    availability::{self, State},
     broker::{Broker, BrokerSlot},
     bucket::{self, Bucket, open::OpenError},
-    config::{AuthMode, BrokerConfig, ConfigError},
-    groups,
-    memory::Memory,
-    metrics::BrokerMetrics,
-    node::Node,
-    ownership::{
-        Ownership,
-        manager::{self, Ended},
-    },
-    peers::Peers,
-    quorum::{CurrentSession, QuorumAccess},
-    stop::StopTokens,
 };
 
 /// Delay between attempts to reach the quorum.
@@ -115,7 +117,7 @@ impl Lifecycle {
     /// supervisor stops it without a handover.
     pub fn start<F: Frontend>(self, front: F, metrics: &Metrics) -> impl Future<Output = ()> + Send + use<F> {
         self.metrics.register(metrics, &self.config.name, self.slot.memory(), &self.background);
-        crate::metrics::certificates::watch(&self.config, metrics);
+        tidemill_broker_base::metrics::certificates::watch(&self.config, metrics);
         self.waits_for("quorum", "the metadata quorum has not responded yet");
         self.waits_for("session", "no session with the metadata quorum yet");
         async move {
@@ -156,7 +158,7 @@ impl Lifecycle {
         if let Some(addresses) = self.config.listener_addresses().ok().filter(|all| !all.is_empty()) {
             self.tasks.spawn_until_stop(
                 "listener addresses",
-                crate::listeners::advertise(broker.listeners().clone(), addresses),
+                tidemill_broker_base::listeners::advertise(broker.listeners().clone(), addresses),
             );
         }
         if self.config.auth != AuthMode::Off {
@@ -168,22 +170,29 @@ impl Lifecycle {
         self.slot.set(broker.clone());
         self.tasks.spawn_until_stop(
             "new brokers",
-            crate::metadata::arrivals::follow(broker.metadata().clone(), self.slot.newest_broker().clone()),
+            tidemill_broker_base::metadata::arrivals::follow(
+                broker.metadata().clone(),
+                self.slot.newest_broker().clone(),
+            ),
         );
         let parts = broker.clone();
         self.tasks.spawn_until_stop("tables", async move {
             tokio::join!(parts.tenants().follow(), parts.mirrors().follow());
         });
         if self.config.schema_registry_listen.is_some() {
-            self.tasks.spawn_until_stop("schemas", crate::schemas::run(broker.schemas().clone()));
+            self.tasks
+                .spawn_until_stop("schemas", tidemill_broker_base::schemas::run(broker.schemas().clone()));
         }
         self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.groups().clone()));
-        self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.transactions().clone()));
+        self.tasks.spawn_until_stop(
+            "transactions",
+            tidemill_broker_topics::transactions::run(broker.transactions().clone()),
+        );
         self.tasks.spawn_until_stop(
             "queues",
-            crate::queues::host::run(broker.node().clone(), broker.queues().clone()),
+            tidemill_broker_queues::host::run(broker.node().clone(), broker.queues().clone()),
         );
-        self.tasks.spawn_until_stop("tenants", crate::tenants::run(broker.tenants().clone()));
+        self.tasks.spawn_until_stop("tenants", tidemill_broker_base::tenants::run(broker.tenants().clone()));
         self.tasks.spawn_until_stop("exchanges", crate::exchanges::run(broker.exchanges().clone()));
         self.tasks.spawn_until_stop("policies", crate::policies::run(broker.policies().clone()));
         self.tasks.spawn_until_stop("state of mirrors", crate::mirrors::run(broker.mirrors().clone()));
@@ -200,13 +209,16 @@ impl Lifecycle {
         self.tasks.spawn_until_stop("statistics", crate::statistics::run(broker.statistics().clone()));
         self.tasks.spawn_until_stop(
             "single replicas",
-            crate::metadata::single_replicas::run(broker.metadata().clone()),
+            tidemill_broker_base::metadata::single_replicas::run(broker.metadata().clone()),
         );
         self.tasks.spawn_until_stop(
             "retention floors",
-            crate::metadata::retention_floors::run(broker.metadata().clone()),
+            tidemill_broker_base::metadata::retention_floors::run(broker.metadata().clone()),
         );
-        self.tasks.spawn_until_stop("growth marks", crate::ownership::marks::run(broker.ownership().clone()));
+        self.tasks.spawn_until_stop(
+            "growth marks",
+            tidemill_broker_base::ownership::marks::run(broker.ownership().clone()),
+        );
         self.tasks.spawn_until_stop("cleanup", crate::cleanup::run(broker.clone()));
         self.tasks.spawn_until_stop("availability", availability::run(broker.availability().clone()));
         let (health, key) = (self.tasks.health().clone(), self.key("network"));
@@ -455,7 +467,7 @@ fn log_config(c: &BrokerConfig) -> PartitionLogConfig {
         idle_close: Duration::from_millis(c.idle_close_ms),
         retention: Duration::from_millis(c.retention_ms),
         max_message_bytes: c.max_message_bytes,
-        max_entry_bytes: crate::limits::MAX_PRODUCE_BYTES,
+        max_entry_bytes: tidemill_broker_base::limits::MAX_PRODUCE_BYTES,
         compacted_ledger_bytes: c.compacted_ledger_bytes,
         compaction_keys_bytes: c.compaction_keys_bytes,
         compaction_bytes_per_second: c.compaction_bytes_per_second,

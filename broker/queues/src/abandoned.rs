@@ -1,10 +1,10 @@
 //! Deletes the queues that have expired or have lost their last consumer.
 
 use futures::{StreamExt, future::BoxFuture, stream};
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::{ErrorCode, GroupName};
 
 use super::{parts::Queues, step::step_context};
-use crate::error::RequestError;
 
 /// Queues that are deleted at once. Their deletions share commands to the quorum.
 const CONCURRENCY: usize = 64;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::error::{RequestError, quoted};
+use tidemill_broker_base::error::{RequestError, quoted};
 
 /// With its framing, a response stays under the 4 MiB that gRPC clients accept by default.
 pub(super) const DEFAULT_BYTES: u32 = 3 << 20;

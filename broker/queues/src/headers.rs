@@ -2,23 +2,23 @@
 //! or a priority. The others count only if a broker has written them.
 
 use bytes::Bytes;
+use tidemill_broker_base::api::{DeadLetter, Header, Record};
+use tidemill_broker_topics::fetch::{ORIGINAL_HEADER, group_recipient};
 use tidemill_queue::{Message, Options, Pending, Reason, stable_hash};
 use tidemill_record::{Provenance, Record as Stored, is_broker_header};
 use tidemill_routing::{CC_HEADER, DEATHS_HEADER, EXCHANGE_HEADER};
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use super::original::{self, FIRST_KEY};
-use crate::{
-    api::{DeadLetter, Header, Record},
-    fetch::{ORIGINAL_HEADER, group_recipient},
-};
 
-pub(crate) const PREFIX: &str = tidemill_record::RESERVED_PREFIX;
+/// The start of the names of the headers that are reserved for Tidemill.
+pub const PREFIX: &str = tidemill_record::RESERVED_PREFIX;
 /// Precedes the name of a client's copy of a broker header while a queue reads the record. It is never stored.
 const CLIENT_COPY: &[u8] = b"tidemill-client:";
 pub(super) const DELAY: &str = tidemill_queue::DELAY_HEADER;
 pub(super) const TTL: &str = tidemill_queue::TTL_HEADER;
-pub(crate) const PRIORITY: &str = "tidemill-priority";
+/// The header with a message's priority.
+pub const PRIORITY: &str = "tidemill-priority";
 /// What the sender gave.
 pub(super) const DEDUP_ID: &str = "tidemill-dedup-id";
 /// What the deduplication window compares: 128 bits in hexadecimal. A word follows for each queue that has compared the record's

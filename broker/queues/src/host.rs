@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{error::RequestError, node::Node};
 use tokio::time::Instant;
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     sends::{appends, trim},
     temporary::lifetime,
 };
-use crate::{error::RequestError, node::Node};
 
 /// How often the queues that have changed are inspected.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const CLEANUP: Duration = Duration::from_secs(20);
 
 /// Runs until the broker stops.
-pub(crate) async fn run(node: Arc<Node>, queues: Arc<Queues>) {
+pub async fn run(node: Arc<Node>, queues: Arc<Queues>) {
     let send_changes = queues.catalog().take_changes_task();
     let Some(send_changes) = send_changes else { return };
     // Tasks of their own, so that a long inspection does not delay them. Dropping the set ends them.

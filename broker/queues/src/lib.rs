@@ -1,4 +1,4 @@
-//! Queues. A queue is a consumer group in mode `Queue` or `FifoQueue`, whose settings name its topics.
+//! The queues of a broker. A queue is a consumer group in mode `Queue` or `FifoQueue`, whose settings name its topics.
 //!
 //! [`Queues`] only assembles the parts. Each uses only those before it, which `cargo xtask layers` checks.
 //!
@@ -32,15 +32,15 @@ mod configs;
 mod consume;
 mod coordinator;
 mod headers;
-pub(crate) mod host;
+pub mod host;
 mod hosted;
-pub(crate) mod machines;
+pub mod machines;
 mod mover;
 mod original;
 mod parts;
 mod receipt;
 mod records;
-pub(crate) mod sends;
+pub mod sends;
 mod serve;
 mod share;
 mod state_topic;
@@ -48,7 +48,7 @@ mod step;
 mod streams;
 mod temporary;
 
-pub(crate) use self::state_topic::STATE;
+pub use self::state_topic::STATE;
 pub use self::{
     admin::QueueAdmin,
     calls::QueueCalls,
@@ -61,7 +61,7 @@ pub use self::{
     streams::Streams,
     temporary::{QueueOwner, TemporaryQueues},
 };
-pub(crate) use self::{
+pub use self::{
     base::Base,
     calls::requests::TO_FIFO_TOPIC,
     catalog::{

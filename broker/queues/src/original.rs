@@ -1,11 +1,10 @@
 //! Finds out how a dead letter was first sent. A dead-letter exchange replaces its exchange, and can replace its routing keys.
 
 use bytes::Bytes;
+use tidemill_broker_base::api::Header;
 use tidemill_record::Record as Stored;
 use tidemill_routing::{CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER};
 use tidemill_types::exchange::MAX_KEY_LEN;
-
-use crate::api::Header;
 
 /// The first key of a dead letter, if its history cannot express it. That holds only text of a limited length.
 pub(super) const FIRST_KEY: &str = "tidemill-first-key";

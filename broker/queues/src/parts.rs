@@ -29,7 +29,7 @@ struct QueueParts {
 
 impl Queues {
     /// Creates each part from the parts below it.
-    pub(crate) fn assemble(base: Base) -> Arc<Self> {
+    pub fn assemble(base: Base) -> Arc<Self> {
         let machines = Arc::new(Machines::new(&base));
         let bodies = Arc::new(Bodies::new(&base, machines.clone()));
         let sends = Arc::new(Sends::new(&base));
@@ -75,7 +75,7 @@ impl Queues {
     }
 
     /// The state machines of the queues that this broker coordinates.
-    pub(crate) fn machines(&self) -> &Arc<Machines> {
+    pub fn machines(&self) -> &Arc<Machines> {
         &self.0.machines
     }
 
@@ -86,12 +86,12 @@ impl Queues {
     }
 
     /// Moves dead letters and redriven messages out of the queues that this broker coordinates.
-    pub(crate) fn mover(&self) -> &Arc<Mover> {
+    pub fn mover(&self) -> &Arc<Mover> {
         &self.0.mover
     }
 
     /// Serves the requests for the queues that this broker coordinates, and feeds them with new records.
-    pub(crate) fn coordinator(&self) -> &Arc<Coordinator> {
+    pub fn coordinator(&self) -> &Arc<Coordinator> {
         &self.0.coordinator
     }
 

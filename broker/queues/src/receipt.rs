@@ -1,9 +1,8 @@
 //! Receipts. One names a delivery but no broker, so it stays valid when the coordinator moves.
 
+use tidemill_broker_base::access::{BINDING_BYTES, Principal};
 use tidemill_queue::stable_hash;
 use tidemill_types::{ClusterId, GroupName, PartitionId};
-
-use crate::access::{BINDING_BYTES, Principal};
 
 const VERSION: u8 = 1;
 const CHECK_BYTES: usize = 4;

@@ -1,11 +1,11 @@
 //! Sizes, offsets and the encoding of the records that hold messages.
 
 use bytes::Bytes;
+use tidemill_broker_base::{api::Record, error::RequestError, limits};
+use tidemill_broker_topics::messages::submission::header_refs;
 use tidemill_queue::Move;
 use tidemill_record::{BatchBuilder, BatchError, Compression, Limits, ProducerFields};
 use tidemill_types::{ErrorCode, Offset};
-
-use crate::{api::Record, error::RequestError, limits, messages::submission::header_refs};
 
 pub(super) fn unsigned(offset: Offset) -> u64 {
     u64::try_from(offset.0).unwrap_or(0)
@@ -18,7 +18,7 @@ pub(super) fn signed(offset: u64) -> Offset {
 /// The bytes of a record's key, value and headers, with an allowance for each item.
 pub(super) fn size(record: &tidemill_record::Record) -> usize {
     let headers = record.headers.iter().map(|header| (header.key.len(), header.value.as_ref()));
-    crate::memory::record_bytes(record.key.as_ref(), record.value.as_ref(), headers)
+    tidemill_broker_base::memory::record_bytes(record.key.as_ref(), record.value.as_ref(), headers)
 }
 
 /// The size of a record as the first of a batch.

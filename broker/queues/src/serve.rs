@@ -1,5 +1,6 @@
 //! Passes each request about queues to the part that runs it on this broker.
 
+use tidemill_broker_base::routing::handle_requests;
 use tidemill_partition_log::producers::Sequenced;
 use tidemill_queue::{Queue, Runs};
 
@@ -19,7 +20,6 @@ use super::{
     machines::reports::Report,
     parts::Queues,
 };
-use crate::routing::handle_requests;
 
 impl LocalHandler for Queues {}
 impl QueueHandlers for Queues {}

@@ -1,17 +1,17 @@
 //! The topic that stores the state of all queues. The first broker that needs it creates it.
 
-use tidemill_record::partition_for_key;
-use tidemill_types::{CleanupPolicy, GroupName, PartitionId};
-
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     error::RequestError,
     metadata::{InternalTopic, Metadata, Topic},
 };
+use tidemill_record::partition_for_key;
+use tidemill_types::{CleanupPolicy, GroupName, PartitionId};
 
 pub(super) const NAME: &str = tidemill_types::QUEUE_STATE_TOPIC;
 
-pub(crate) const STATE: InternalTopic = InternalTopic {
+/// The internal topic of the queue coordinators.
+pub const STATE: InternalTopic = InternalTopic {
     name: NAME,
     // Small, because space comes back by whole ledgers after a snapshot.
     roll_bytes: 32 << 20,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{access::RequestContext, deadline::Deadline};
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline};
 
 /// Timeout for one step of a background task.
 const STEP_TIMEOUT: Duration = Duration::from_secs(15);

@@ -6,6 +6,18 @@ mod restored;
 use std::{collections::HashMap, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    api::{QueueAccounts, QueueInfo, QueueState, QueueTopic, StreamRetention},
+    error::RequestError,
+    limits,
+    metadata::{
+        Metadata,
+        streams::{STREAM_KEY, STREAM_SETTING, is_stream},
+    },
+    names::group_name,
+};
+use tidemill_broker_topics::{admin::Admin, fetch::Reads};
 use tidemill_queue::Options;
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{
@@ -14,19 +26,6 @@ use tidemill_types::{
 };
 
 use super::{admin::QueueAdmin, base::Base, catalog::Catalog};
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    admin::Admin,
-    api::{QueueAccounts, QueueInfo, QueueState, QueueTopic, StreamRetention},
-    error::RequestError,
-    fetch::Reads,
-    limits,
-    metadata::{
-        Metadata,
-        streams::{STREAM_KEY, STREAM_SETTING, is_stream},
-    },
-    names::group_name,
-};
 
 /// Manages streams through any broker, and describes them as queues. A [`QueueChannel`](crate::QueueChannel) consumes them.
 pub struct Streams {

@@ -17,5 +17,5 @@ const ORDER: &[&str] = &[
 
 /// Describes each violation.
 pub(super) fn check(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
-    Ok(BENCH.violations(None, ORDER, &BENCH.read(workspace)?))
+    Ok(BENCH.violations(ORDER, &BENCH.read(workspace)?))
 }

@@ -1,17 +1,17 @@
-//! The rule inside the broker's core: a top-level module imports only the modules before it in [`ORDER`]. The same
-//! holds for the modules of `queues` and [`QUEUES_ORDER`].
+//! The rule inside each of the four crates of the broker's core: a top-level module imports only the modules before it.
 
 use super::{methods, modules::Tree};
 use crate::workspace::Workspace;
 
-const CORE: Tree = Tree {
-    name: "the broker's core",
-    sources: "broker/core/src/",
-    table: "xtask/src/layers/core_modules.rs",
-};
+/// The sources of each crate, and its top-level modules, lowest first.
+const CRATES: [(&str, &[&str]); 4] = [
+    ("broker/base/src/", BASE),
+    ("broker/topics/src/", TOPICS),
+    ("broker/queues/src/", QUEUES),
+    ("broker/core/src/", CORE),
+];
 
-/// The top-level modules of the core, lowest first.
-const ORDER: &[&str] = &[
+const BASE: &[&str] = &[
     // Types and rules that all parts use.
     "limits",
     "deadline",
@@ -45,31 +45,11 @@ const ORDER: &[&str] = &[
     "common",
     "availability",
     "coordinator",
-    "fetch",
-    "groups",
-    "transactions",
-    "produce",
-    "messages",
-    "admin",
-    "control",
-    "queues",
-    "exchanges",
-    "policies",
-    "mirrors",
-    "rebuild",
-    "bucket",
-    "health",
-    "statistics",
-    // What assembles the parts and serves them.
-    "broker",
-    "cleanup",
-    "lifecycle",
-    "fronts",
-    "listener",
 ];
 
-/// The modules of `queues`, lowest first.
-const QUEUES_ORDER: &[&str] = &[
+const TOPICS: &[&str] = &["fetch", "groups", "transactions", "produce", "messages", "admin", "control"];
+
+const QUEUES: &[&str] = &[
     // Types and rules that all parts use.
     "bounds",
     "step",
@@ -101,12 +81,36 @@ const QUEUES_ORDER: &[&str] = &[
     "host",
 ];
 
+const CORE: &[&str] = &[
+    // The parts that build on topics and queues.
+    "exchanges",
+    "policies",
+    "mirrors",
+    "rebuild",
+    "bucket",
+    "health",
+    "statistics",
+    // What assembles the parts and serves them.
+    "broker",
+    "cleanup",
+    "lifecycle",
+    "fronts",
+    "listener",
+];
+
+fn tree(sources: &'static str) -> Tree {
+    Tree { name: "the broker's core", sources, table: "xtask/src/layers/core_modules.rs" }
+}
+
 /// Describes each violation.
 pub(super) fn check(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
-    let files = CORE.read(workspace)?;
-    let mut found = CORE.violations(None, ORDER, &files);
-    found.extend(CORE.violations(Some("queues"), QUEUES_ORDER, &files));
-    found.extend(methods::violations(files.iter().map(|(_, source)| source.as_str())));
+    let (mut found, mut all) = (Vec::new(), Vec::new());
+    for (sources, order) in CRATES {
+        let files = tree(sources).read(workspace)?;
+        found.extend(tree(sources).violations(order, &files));
+        all.extend(files);
+    }
+    found.extend(methods::violations(all.iter().map(|(_, source)| source.as_str())));
     Ok(found)
 }
 
@@ -118,7 +122,7 @@ mod tests {
     fn check_files(files: &[(&str, &str)]) -> Vec<String> {
         let all = [("low/mod", ""), ("high", "")].into_iter().chain(files.iter().copied());
         let all: Vec<_> = all.map(|(path, source)| (path.to_owned(), source.to_owned())).collect();
-        CORE.violations(None, &["low", "high"], &all)
+        tree("broker/core/src/").violations(&["low", "high"], &all)
     }
 
     #[test]
@@ -146,33 +150,10 @@ mod tests {
     }
 
     #[test]
-    fn the_modules_of_a_parent_have_their_own_order() {
-        let check = |path: &str, source: &str| {
-            let files = [("q/mod", "use self::high::H;"), ("q/high", ""), ("other", ""), (path, source)];
-            CORE.violations(
-                Some("q"),
-                &["low", "high"],
-                &files.map(|(path, source)| (path.to_owned(), source.to_owned())),
-            )
-        };
-        let allowed = "use super::high; use crate::{high::X, q::low::A}; pub(in crate::q) fn f() {}";
-        assert_eq!(check("q/low/a", allowed), Vec::<String>::new());
-        for (path, source, name) in [
-            ("q/low/a", "use crate::{other, q::{low::A, high::H}};", "`q::high`"),
-            ("q/low/a", "use super::super::high::H;", "`q::high`"),
-            ("q/low/mod", "use super::high::H;", "`q::high`"),
-            ("q/low/a", "use crate::q::H;", "`q::H`"),
-        ] {
-            let found = check(path, source);
-            assert!(found.len() == 1 && found[0].contains(name), "{found:?}");
-        }
-    }
-
-    #[test]
     fn the_table_lists_exactly_the_modules_that_exist() {
         let found = check_files(&[("new/mod", ""), ("new/a", "")]);
         assert!(found.len() == 1 && found[0].contains("`new` of the broker's core is missing"), "{found:?}");
-        let found = CORE.violations(None, &["gone"], &[]);
+        let found = tree("broker/core/src/").violations(&["gone"], &[]);
         assert!(found.len() == 1 && found[0].contains("lists `gone`"), "{found:?}");
     }
 }

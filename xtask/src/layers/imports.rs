@@ -7,11 +7,6 @@ use std::collections::BTreeSet;
 /// The first segments of all paths in `source` that start at the crate's root. `depth` is the number of modules from the root
 /// to the file: 1 for `a.rs` and `a/mod.rs`, 2 for `a/b.rs`.
 pub(super) fn from_root(source: &str, depth: usize) -> BTreeSet<&str> {
-    from_module(source, "crate", depth)
-}
-
-/// [`from_root`] for the paths that start at `module`, which contains the file. `depth` counts from there.
-pub(super) fn from_module<'a>(source: &'a str, module: &str, depth: usize) -> BTreeSet<&'a str> {
     let tokens = tokens(source);
     let mut found = BTreeSet::new();
     // For each open brace, whether it belongs to an inline module.
@@ -20,7 +15,7 @@ pub(super) fn from_module<'a>(source: &'a str, module: &str, depth: usize) -> BT
         match *token {
             "{" => braces.push(at >= 2 && tokens[at - 2] == "mod"),
             "}" => braces.truncate(braces.len().saturating_sub(1)),
-            word if word == module => found.extend(next_segments(&tokens[at + 1..])),
+            "crate" => found.extend(next_segments(&tokens[at + 1..])),
             "super" if at == 0 || tokens[at - 1] != "::" => {
                 let steps = tokens[at..].chunks(2).take_while(|pair| *pair == ["super", "::"]).count();
                 if steps == depth + braces.iter().filter(|inline| **inline).count() {

@@ -30,51 +30,36 @@ impl Tree {
         Ok(files)
     }
 
-    /// Checks the modules of `parent`, or else the top-level ones.
+    /// Checks the top-level modules.
     /// `files` has each file's path below [`Self::sources`] without its extension, and its text.
-    pub(super) fn violations(
-        &self,
-        parent: Option<&str>,
-        order: &[&str],
-        files: &[(String, String)],
-    ) -> Vec<String> {
+    pub(super) fn violations(&self, order: &[&str], files: &[(String, String)]) -> Vec<String> {
         let Self { sources, table, .. } = self;
         let rank = |module: &str| order.iter().position(|listed| *listed == module);
-        let folder = parent.map_or_else(String::new, |parent| format!("{parent}/"));
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         for (path, source) in files {
-            let Some(path) =
-                path.strip_prefix(&folder).filter(|path| !matches!(*path, "lib" | "main" | "mod"))
-            else {
+            if matches!(path.as_str(), "lib" | "main") {
                 continue;
-            };
-            let module = path.split_once('/').map_or(path, |(folder, _)| folder);
+            }
+            let module = path.split_once('/').map_or(path.as_str(), |(folder, _)| folder);
             let is_new = seen.insert(module);
             let Some(own) = rank(module) else {
                 if is_new {
-                    found.push(format!("module `{folder}{module}` of {} is missing from {table}", self.name));
+                    found.push(format!("module `{module}` of {} is missing from {table}", self.name));
                 }
                 continue;
             };
             let depth = path.trim_end_matches("/mod").split('/').count();
-            let names = match parent {
-                Some(parent) => imports::from_module(source, parent, depth),
-                None => imports::from_root(source, depth),
-            };
-            for name in names {
+            for name in imports::from_root(source, depth) {
                 let why = match rank(name) {
                     Some(other) if other <= own => continue,
                     Some(_) => format!("it comes after `{module}` in {table}"),
                     None => format!("name the module that defines it, and list that module in {table}"),
                 };
-                let root = parent.unwrap_or("crate");
-                found.push(format!("{sources}{folder}{path}.rs may not use `{root}::{name}`: {why}"));
+                found.push(format!("{sources}{path}.rs may not use `crate::{name}`: {why}"));
             }
         }
         let absent = order.iter().filter(|module| !seen.contains(**module));
-        found.extend(
-            absent.map(|module| format!("{table} lists `{module}`, which is not in {sources}{folder}")),
-        );
+        found.extend(absent.map(|module| format!("{table} lists `{module}`, which is not in {sources}")));
         found
     }
 }

@@ -46,9 +46,9 @@ mod tests {
 
     #[test]
     fn a_server_library_in_the_client_and_the_core_in_the_admin_commands_are_violations() {
-        let graph = tree::parse("tonic v1|codegen|\naxum v1||\ntidemill-broker-core v1 (/a)||").unwrap();
+        let graph = tree::parse("tonic v1|codegen|\naxum v1||\ntidemill-broker-base v1 (/a)||").unwrap();
         for ((package, forbidden), expected) in
-            UNREACHABLE.into_iter().zip(["`axum`", "`tidemill-broker-core`"])
+            UNREACHABLE.into_iter().zip(["`axum`", "`tidemill-broker-base`"])
         {
             let found = reached(package, forbidden, &graph);
             assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");

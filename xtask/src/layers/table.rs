@@ -15,7 +15,13 @@ pub(super) enum Layer {
     Clients,
     /// 4: a partition.
     PartitionLog,
-    /// 4b: the broker without any wire protocol.
+    /// 4b: what every part of a broker builds on.
+    BrokerBase,
+    /// 4c: a broker's topics, groups and transactions.
+    BrokerTopics,
+    /// 4d: a broker's queues.
+    BrokerQueues,
+    /// 4e: the whole broker, without any transport.
     BrokerCore,
     /// 5: the roles and the client library. They never depend on each other.
     Roles,
@@ -41,7 +47,10 @@ impl Layer {
             Self::Engines => "2",
             Self::Clients => "3",
             Self::PartitionLog => "4",
-            Self::BrokerCore => "4b",
+            Self::BrokerBase => "4b",
+            Self::BrokerTopics => "4c",
+            Self::BrokerQueues => "4d",
+            Self::BrokerCore => "4e",
             Self::Roles => "5",
             Self::CliCommon => "5b",
             Self::CliCommands => "5c",
@@ -82,6 +91,9 @@ impl Layer {
                 Self::Clients
             }
             "tidemill-partition-log" => Self::PartitionLog,
+            "tidemill-broker-base" => Self::BrokerBase,
+            "tidemill-broker-topics" => Self::BrokerTopics,
+            "tidemill-broker-queues" => Self::BrokerQueues,
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs" | "tidemill-amqp"
             | "tidemill-mirror" | "tidemill-registry" | "tidemill-console" | "tidemill-meta"
@@ -137,14 +149,19 @@ pub(super) const GUARDS: &[Guard] = &[
 
 /// Crates that no wire protocol may leak into, with the packages that each may not depend on directly. A name also covers
 /// the packages that continue it with a dash.
-pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[("tidemill-broker-core", &["tonic"])];
+pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[
+    ("tidemill-broker-base", &["tonic"]),
+    ("tidemill-broker-topics", &["tonic"]),
+    ("tidemill-broker-queues", &["tonic"]),
+    ("tidemill-broker-core", &["tonic"]),
+];
 
 /// Crates with the packages that each may not depend on, even indirectly.
 pub(super) const UNREACHABLE: [(&str, &[&str]); 2] = [
     // Applications link it, and only servers need these libraries.
     ("tidemill-client", &["axum", "serde-saphyr", "prometheus-client", "tracing-subscriber"]),
     // It compiles beside the broker, and not after it.
-    ("tidemill-cli-admin", &["tidemill-broker-core"]),
+    ("tidemill-cli-admin", &["tidemill-broker-base"]),
 ];
 
 /// The packages whose binaries are shipped. They may not contain test support.

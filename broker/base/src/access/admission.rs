@@ -26,7 +26,7 @@ impl Access {
     ///
     /// # Errors
     /// The broker must not serve, or the quorum did not respond.
-    pub(crate) async fn admit(&self, quorum: &MetaClient) -> Result<ClientAccess, RequestError> {
+    pub async fn admit(&self, quorum: &MetaClient) -> Result<ClientAccess, RequestError> {
         let failed = |error| RequestError::quorum("check whether credentials are required", &error);
         let stored = quorum.client_access().await.map_err(failed)?;
         let admitted = stored.admit(self.stance);
@@ -45,7 +45,7 @@ impl Access {
     }
 
     /// For a broker that began to serve while the quorum had `Unrecorded`. Returns once a choice is stored that fits it.
-    pub(crate) async fn await_choice(self: Arc<Self>, quorum: MetaClient, background: Background) {
+    pub async fn await_choice(self: Arc<Self>, quorum: MetaClient, background: Background) {
         let version = quorum.table_version(FollowedTable::ClientAccess);
         let task = background.task("client access").on_change(version.clone()).every(INTERVAL);
         let round = || async {
@@ -61,12 +61,12 @@ impl Access {
     }
 
     /// Why this broker waits, if that is because it must not open the cluster.
-    pub(crate) fn refusal(&self) -> Option<RequestError> {
+    pub fn refusal(&self) -> Option<RequestError> {
         self.refusal.lock().map(not_open)
     }
 
     /// Whether anybody on the network has full access, although nobody has asked for that.
-    pub(crate) fn is_open_by_default(&self) -> bool {
+    pub fn is_open_by_default(&self) -> bool {
         self.is_open_by_default.load(Ordering::Relaxed)
     }
 }

@@ -66,7 +66,7 @@ pub(super) struct Auditor {
 
 /// A limit for each [`Class`]. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct LineLimit(Arc<Mutex<[Limit; 5]>>);
+pub struct LineLimit(Arc<Mutex<[Limit; 5]>>);
 
 #[derive(Default)]
 struct Limit {

@@ -88,7 +88,8 @@ impl From<AuthError> for RequestError {
 }
 
 impl Access {
-    pub(crate) fn new(config: &BrokerConfig, metrics: &AccessMetrics) -> Result<Self, ConfigError> {
+    /// Fails if the authentication settings of `config` are invalid.
+    pub fn new(config: &BrokerConfig, metrics: &AccessMetrics) -> Result<Self, ConfigError> {
         let (mode, internal_tls) = (config.auth, ServerTls::internal_mode());
         // The simulated network has no TLS.
         if mode != AuthMode::Off && internal_tls != Mode::Required && !world::simulated() {
@@ -122,12 +123,12 @@ impl Access {
     }
 
     /// The open connections of all listeners.
-    pub(crate) fn clients(&self) -> &Clients {
+    pub fn clients(&self) -> &Clients {
         &self.clients
     }
 
     /// Keeps the users and the issuers' keys current. It never returns.
-    pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient, background: Background) {
+    pub async fn run(self: Arc<Self>, quorum: MetaClient, background: Background) {
         self.accounts.cluster.metadata.get_or_init(|| quorum.view());
         self.accounts.cluster.clock.get_or_init(|| quorum.clock());
         let overlaps = self.accounts.end_overlaps(&background);
@@ -135,7 +136,7 @@ impl Access {
     }
 
     /// The error of each issuer whose tokens cannot be verified.
-    pub(crate) fn issuers_without_keys(&self) -> Vec<String> {
+    pub fn issuers_without_keys(&self) -> Vec<String> {
         self.verifier.issuers_without_keys()
     }
 
@@ -151,7 +152,7 @@ impl Access {
     }
 
     /// Whether a caller can have this [login name](Principal::login_name): a user that exists, or one that starts with `system:`.
-    pub(crate) fn has_caller(&self, name: &str) -> bool {
+    pub fn has_caller(&self, name: &str) -> bool {
         name.starts_with("system:")
             || [Key::Name(name), Key::BuiltIn(name)]
                 .into_iter()
@@ -159,7 +160,7 @@ impl Access {
     }
 
     /// Reads the users from the quorum now, without waiting for an announcement.
-    pub(crate) async fn refresh_users(&self) -> Result<(), RequestError> {
+    pub async fn refresh_users(&self) -> Result<(), RequestError> {
         self.accounts.refresh().await
     }
 

@@ -1,7 +1,7 @@
 //! Authorization. Every operation of the core calls [`authorize`] before it acts, so a front cannot forget it.
 
 use tidemill_routing::{is_in_root_namespace, namespace_prefix};
-pub(crate) use tidemill_types::user::Permission;
+pub use tidemill_types::user::Permission;
 use tidemill_types::{
     ErrorCode,
     user::{Grant, NamePattern, ResourceKind, UserRecord},
@@ -11,14 +11,18 @@ use super::{RequestContext, known_user::KnownUser, principal::Kind};
 use crate::error::{RequestError, quoted};
 
 /// The transactional ids of atomic publishes start with this. All users share them, so only a grant on the cluster matches.
-pub(crate) const PUBLISH_TRANSACTIONS: &str = "__publish-";
+pub const PUBLISH_TRANSACTIONS: &str = "__publish-";
 
 /// What a request acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Resource<'a> {
+pub enum Resource<'a> {
+    /// The cluster as a whole.
     Cluster,
+    /// A topic.
     Topic(&'a str),
+    /// A consumer group or a queue.
     Group(&'a str),
+    /// An exchange.
     Exchange(&'a str),
     /// A subject of the schema registry.
     Subject(&'a str),
@@ -100,7 +104,7 @@ impl<'a> Resource<'a> {
 }
 
 /// Checks that the request's principal has `permission` on `resource`, and audits denials and administration.
-pub(crate) fn authorize(
+pub fn authorize(
     ctx: &RequestContext,
     permission: Permission,
     resource: Resource<'_>,
@@ -161,7 +165,7 @@ pub(super) fn decide(
 }
 
 /// Checks only that the request is authenticated. A list calls it, and then filters with [`permits`].
-pub(crate) fn require_caller(ctx: &RequestContext) -> Result<(), RequestError> {
+pub fn require_caller(ctx: &RequestContext) -> Result<(), RequestError> {
     match &ctx.principal.0 {
         Kind::Unauthenticated => {
             Err(RequestError::new(ErrorCode::Unauthenticated, "the request is not authenticated"))
@@ -172,7 +176,7 @@ pub(crate) fn require_caller(ctx: &RequestContext) -> Result<(), RequestError> {
 }
 
 /// Whether the principal's grants allow it. Nothing is audited, and expiry is ignored, so that it cannot cut a list short.
-pub(crate) fn permits(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) -> bool {
+pub fn permits(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) -> bool {
     match &ctx.principal.0 {
         Kind::User(caller) if resource.letters_of().is_none() => {
             resource.is_granted(&caller.account.record(), permission)
@@ -182,7 +186,7 @@ pub(crate) fn permits(ctx: &RequestContext, permission: Permission, resource: Re
 }
 
 /// Whether a list may show the resource. It shows a generated name only to a caller who would gain nothing by knowing it.
-pub(crate) fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool {
+pub fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool {
     if resource.letters_of().is_some() {
         return ctx.reaches_own_letters;
     }
@@ -203,7 +207,7 @@ pub(crate) fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool
 }
 
 /// As [`authorize`], but `manage` on the resource is enough too, unless `permission` is denied.
-pub(crate) fn authorize_or_manage(
+pub fn authorize_or_manage(
     ctx: &RequestContext,
     permission: Permission,
     resource: Resource<'_>,
@@ -219,7 +223,7 @@ pub(crate) fn authorize_or_manage(
 }
 
 /// Checks that the principal may write to at least one topic, or has `write` on the cluster.
-pub(crate) fn authorize_producer(ctx: &RequestContext) -> Result<(), RequestError> {
+pub fn authorize_producer(ctx: &RequestContext) -> Result<(), RequestError> {
     require_caller(ctx)?;
     let Kind::User(caller) = &ctx.principal.0 else { return Ok(()) };
     let user = caller.account.record();
@@ -243,12 +247,7 @@ pub(crate) fn authorize_producer(ctx: &RequestContext) -> Result<(), RequestErro
 }
 
 /// Audits and returns a denial that does not name the resource. `what` describes it instead.
-pub(crate) fn deny(
-    ctx: &RequestContext,
-    permission: Permission,
-    kind: ResourceKind,
-    what: &str,
-) -> RequestError {
+pub fn deny(ctx: &RequestContext, permission: Permission, kind: ResourceKind, what: &str) -> RequestError {
     let (permission, kind) = (permission.as_str(), kind.as_str());
     let why = format!("user {} lacks a grant {permission}:{kind} for {what}", quoted(ctx.principal.name()));
     let error = RequestError::new(ErrorCode::PermissionDenied, why);
@@ -258,12 +257,12 @@ pub(crate) fn deny(
 
 impl RequestContext {
     /// Whether a denial refuses `permission` on the resource. Check it wherever another permission can stand in for that one.
-    pub(crate) fn is_denied(&self, permission: Permission, resource: Resource<'_>) -> bool {
+    pub fn is_denied(&self, permission: Permission, resource: Resource<'_>) -> bool {
         matches!(&self.principal.0, Kind::User(caller) if resource.denial(&caller.account.record(), permission).is_some())
     }
 
     /// Whether the principal may describe every resource of one kind, given as a resource with the empty name.
-    pub(crate) fn may_describe_all(&self, unnamed: Resource<'_>) -> bool {
+    pub fn may_describe_all(&self, unnamed: Resource<'_>) -> bool {
         let (kind, _) = unnamed.in_grants();
         let hides = |grant: &Grant| grant.denies(Permission::Describe, kind, grant.pattern.text());
         // Only a grant on all of them matches the empty name.
@@ -272,7 +271,7 @@ impl RequestContext {
     }
 
     /// Fails as [`authorize`] does, but only for a denial.
-    pub(crate) fn require_not_denied(
+    pub fn require_not_denied(
         &self,
         permission: Permission,
         resource: Resource<'_>,
@@ -281,7 +280,7 @@ impl RequestContext {
     }
 
     /// Whether the caller may do everything to every resource of a kind, so that their names need no check.
-    pub(crate) fn is_unrestricted(&self, kind: ResourceKind) -> bool {
+    pub fn is_unrestricted(&self, kind: ResourceKind) -> bool {
         let restricts = |grant: &Grant| grant.is_denial() && grant.kind == kind;
         permits(self, Permission::Manage, Resource::Cluster)
             && !matches!(&self.principal.0, Kind::User(caller) if caller.account.record().grants.iter().any(restricts))
@@ -289,7 +288,7 @@ impl RequestContext {
 
     /// Whether the request has a principal, even one that has expired since. Lookups of names and ids check only this, so that
     /// an expiry cannot make a topic look deleted.
-    pub(crate) fn is_authenticated(&self) -> bool {
+    pub fn is_authenticated(&self) -> bool {
         !matches!(self.principal.0, Kind::Unauthenticated)
     }
 
@@ -360,7 +359,7 @@ pub(super) fn reaches_namespace(grant: &Grant, prefix: &str) -> bool {
 }
 
 /// Checks that another broker sent the request.
-pub(crate) fn require_broker(ctx: &RequestContext) -> Result<(), RequestError> {
+pub fn require_broker(ctx: &RequestContext) -> Result<(), RequestError> {
     if ctx.forwarded {
         return Ok(());
     }

@@ -80,7 +80,7 @@ impl Bill {
 
 impl Principal {
     /// The same caller, whose bytes go on `bill`, or else on a new one.
-    pub(crate) fn with_bill(&self, bill: Option<&Bill>) -> Self {
+    pub fn with_bill(&self, bill: Option<&Bill>) -> Self {
         Self(self.0.clone(), self.is_metered().then(|| bill.cloned().unwrap_or_default()))
     }
 
@@ -103,7 +103,7 @@ impl Principal {
     }
 
     /// Charges requests, or bytes on the connection. Returns how long the client must pause to be within this quota again.
-    pub(crate) fn charge(&self, quota: Quota, amount: u64) -> Duration {
+    pub fn charge(&self, quota: Quota, amount: u64) -> Duration {
         let Some(account) = self.metered() else { return Duration::ZERO };
         account.take(quota, self.due(quota, Measure::Transferred, amount))
     }
@@ -114,12 +114,12 @@ impl Principal {
     }
 
     /// Charges bytes that were read for a response.
-    pub(crate) fn charge_read(&self, bytes: usize) {
+    pub fn charge_read(&self, bytes: usize) {
         self.charge_as(Quota::BytesOut, Measure::Handled, bytes as u64);
     }
 
     /// Charges records that were written or read. The meter that counts them for the usage report calls it.
-    pub(crate) fn charge_records(&self, quota: Quota, bytes: u64) {
+    pub fn charge_records(&self, quota: Quota, bytes: u64) {
         self.charge_as(quota, Measure::Records, bytes);
     }
 }

@@ -5,11 +5,11 @@ use tidemill_auth::credential;
 use super::principal::{Kind, Principal};
 
 /// The length of a binding.
-pub(crate) const BINDING_BYTES: usize = 16;
+pub const BINDING_BYTES: usize = 16;
 
 impl Principal {
     /// What to append to `value`, which is valid for `purpose`. `None` unless the principal is a user.
-    pub(crate) fn binding(&self, purpose: &str, value: &[u8]) -> Option<[u8; BINDING_BYTES]> {
+    pub fn binding(&self, purpose: &str, value: &[u8]) -> Option<[u8; BINDING_BYTES]> {
         let Kind::User(caller) = &self.0 else { return None };
         let message = [purpose.as_bytes(), &[0], value].concat();
         let mac = credential::mac(&caller.account.record().signing_key.0, &message);

@@ -113,7 +113,7 @@ pub struct ConsumerDetails {
 
 impl super::RequestContext {
     /// Audits that the caller closes a connection. That needs no grant if the connection is the caller's own.
-    pub(crate) fn audit_closing(&self, connection: &str) {
+    pub fn audit_closing(&self, connection: &str) {
         self.principal.audit(self, "manage", || format!("connection:{connection}"), None);
     }
 }

@@ -33,14 +33,14 @@ const BROKER: &str = "system:broker";
 
 /// The open connections of one broker.
 #[derive(Default)]
-pub(crate) struct Clients {
+pub struct Clients {
     next: AtomicU64,
     open: Mutex<BTreeMap<u64, Arc<Client>>>,
 }
 
 /// One connection.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub struct Client {
     id: u64,
     listener: ListenerName,
     remote: Option<SocketAddr>,
@@ -54,7 +54,7 @@ pub(crate) struct Client {
     /// The last group for which it has committed offsets without being a member.
     committed_for: Mutex<Option<GroupName>>,
     /// Cancelled once its client has been asked to move to a new connection.
-    pub(crate) renewed: CancellationToken,
+    pub renewed: CancellationToken,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,19 +74,25 @@ struct Receives {
 
 /// One user of a connection. Brokers send it to each other, so the order of the fields is the format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ClientReport {
-    pub(crate) listener: String,
-    pub(crate) address: String,
-    pub(crate) user: String,
-    pub(crate) tls: bool,
-    pub(crate) age_ms: u64,
-    pub(crate) idle_ms: Option<u64>,
+pub struct ClientReport {
+    /// The name of the listener that accepted the connection.
+    pub listener: String,
+    /// The client's address.
+    pub address: String,
+    /// The user's name.
+    pub user: String,
+    /// Whether the connection is encrypted.
+    pub tls: bool,
+    /// How long the connection has been open.
+    pub age_ms: u64,
+    /// How long it has been idle, if that is known.
+    pub idle_ms: Option<u64>,
     /// The client's own name. A broker's report carries it in a later field.
     #[serde(skip)]
-    pub(crate) name: String,
+    pub name: String,
     /// It is in a later field too.
     #[serde(skip)]
-    pub(crate) credential: Option<CredentialName>,
+    pub credential: Option<CredentialName>,
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -94,7 +100,7 @@ fn millis(duration: Duration) -> u64 {
 }
 
 impl Clients {
-    pub(crate) fn open(&self, listener: ListenerName, info: &ConnectionInfo) -> Arc<Client> {
+    pub fn open(&self, listener: ListenerName, info: &ConnectionInfo) -> Arc<Client> {
         let client = Arc::new(Client {
             id: self.next.fetch_add(1, Ordering::Relaxed),
             listener,
@@ -113,7 +119,7 @@ impl Clients {
         client
     }
 
-    pub(crate) fn close(&self, client: &Client) {
+    pub fn close(&self, client: &Client) {
         self.open.lock().remove(&client.id);
     }
 
@@ -121,23 +127,23 @@ impl Clients {
         self.open.lock().values().cloned().collect()
     }
 
-    pub(crate) fn total(&self) -> usize {
+    pub fn total(&self) -> usize {
         self.open.lock().len()
     }
 
-    pub(crate) fn count(&self, listener: ListenerName) -> usize {
+    pub fn count(&self, listener: ListenerName) -> usize {
         self.open.lock().values().filter(|client| client.listener == listener).count()
     }
 
     /// The connections that can be inspected and closed: all, or those that have authenticated as `owner`.
-    pub(crate) fn managed(&self, owner: Option<&str>) -> Vec<Arc<dyn ManagedConnection>> {
+    pub fn managed(&self, owner: Option<&str>) -> Vec<Arc<dyn ManagedConnection>> {
         let mut clients = self.all();
         clients.retain(|client| owner.is_none_or(|owner| client.users.lock().contains_key(owner)));
         clients.iter().filter_map(|client| client.managed.get()?.upgrade()).collect()
     }
 
     /// A row for each user and credential of each connection, and one for each connection that has no user yet.
-    pub(crate) fn connections(&self) -> Vec<ClientReport> {
+    pub fn connections(&self) -> Vec<ClientReport> {
         let mut rows = Vec::new();
         for client in self.all() {
             let users = client.users.lock();
@@ -155,7 +161,7 @@ impl Clients {
     }
 
     /// The connections that receive from a queue.
-    pub(crate) fn workers(&self, queue: &GroupName, queue_id: u64) -> Vec<ClientReport> {
+    pub fn workers(&self, queue: &GroupName, queue_id: u64) -> Vec<ClientReport> {
         let mut rows = Vec::new();
         for client in self.all() {
             let mut all = client.receives.lock();
@@ -182,7 +188,7 @@ impl Receives {
 
 impl Client {
     /// Notes an authentication. Returns whether it is the first of that user with that credential.
-    pub(crate) fn add_user(&self, name: &str, credential: Option<&CredentialName>) -> bool {
+    pub fn add_user(&self, name: &str, credential: Option<&CredentialName>) -> bool {
         let mut users = self.users.lock();
         if let Some(credentials) = users.get_mut(name) {
             return credentials.note(credential);
@@ -190,12 +196,13 @@ impl Client {
         users.entry(name.to_owned()).or_default().note(credential)
     }
 
-    pub(crate) fn set_managed(&self, connection: Weak<dyn ManagedConnection>) {
+    /// Attaches the front's handle of the connection. Only the first call counts.
+    pub fn set_managed(&self, connection: Weak<dyn ManagedConnection>) {
         self.managed.get_or_init(|| connection);
     }
 
     /// Keeps the first name that is not empty.
-    pub(crate) fn set_name(&self, name: &str) {
+    pub fn set_name(&self, name: &str) {
         if !name.is_empty() {
             self.name.get_or_init(|| {
                 let fits = |(at, c): &(usize, char)| at + c.len_utf8() <= MAX_NAME_BYTES;
@@ -205,11 +212,12 @@ impl Client {
     }
 
     /// Without TLS, only its requests tell another broker from a client.
-    pub(crate) fn mark_as_broker(&self) {
+    pub fn mark_as_broker(&self) {
         self.is_broker.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn opened(&self) -> Instant {
+    /// When the connection was opened.
+    pub fn opened(&self) -> Instant {
         self.opened
     }
 
@@ -229,7 +237,7 @@ impl Client {
 
 /// Lists a connection as a worker of a queue.
 #[derive(Debug)]
-pub(crate) struct Receiving {
+pub struct Receiving {
     listed: Option<(Arc<Client>, Worker)>,
     /// Whether the worker stays listed after this is dropped.
     polls: bool,
@@ -237,24 +245,24 @@ pub(crate) struct Receiving {
 
 impl RequestContext {
     /// Whether the caller's connection has committed for `group` before, and for no other group since.
-    pub(crate) fn has_committed_for(&self, group: &GroupName) -> bool {
+    pub fn has_committed_for(&self, group: &GroupName) -> bool {
         self.client.as_ref().is_some_and(|client| client.committed_for.lock().as_ref() == Some(group))
     }
 
     /// Notes that the caller has committed offsets for `group` without being a member.
-    pub(crate) fn note_commit(&self, group: GroupName) {
+    pub fn note_commit(&self, group: GroupName) {
         if let Some(client) = &self.client {
             *client.committed_for.lock() = Some(group);
         }
     }
 
     /// For one request for messages. The caller stays listed between its requests, until it disconnects.
-    pub(crate) fn polls_queue(&self, queue: &GroupName, queue_id: u64) -> Receiving {
+    pub fn polls_queue(&self, queue: &GroupName, queue_id: u64) -> Receiving {
         self.receiving(queue, queue_id, true)
     }
 
     /// For a consumer to which messages are pushed. It is listed until the result is dropped.
-    pub(crate) fn subscribes_to_queue(&self, queue: &GroupName, queue_id: u64) -> Receiving {
+    pub fn subscribes_to_queue(&self, queue: &GroupName, queue_id: u64) -> Receiving {
         self.receiving(queue, queue_id, false)
     }
 

@@ -41,46 +41,46 @@ pub fn next_connection() -> Connection {
     Connection(NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Passed to every operation of the core. A front gets it from [`Request::admit`](crate::listener::Request::admit).
+/// Passed to every operation of the core. A front gets it from `Request::admit`.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// Who sent the request.
-    pub(crate) principal: Principal,
+    pub principal: Principal,
     /// Where it arrived.
-    pub(crate) listener: ListenerName,
+    pub listener: ListenerName,
     /// The operation's name in the front's protocol, for the audit log.
-    pub(crate) operation: Option<Arc<str>>,
+    pub operation: Option<Arc<str>>,
     /// When the caller stops waiting.
     pub deadline: Deadline,
     /// Set for routed messages. Those that are not acknowledged at the deadline are retried until it is cancelled.
-    pub(crate) give_up: Option<CancellationToken>,
+    pub give_up: Option<CancellationToken>,
     /// The caller's network address, if known.
     pub remote: Option<SocketAddr>,
     /// The caller's connection, which is charged for memory and can be closed.
-    pub(crate) holder: Option<Holder>,
+    pub holder: Option<Holder>,
     /// The caller's entry in the list of connections.
-    pub(crate) client: Option<Arc<super::Client>>,
+    pub client: Option<Arc<super::Client>>,
     /// The caller's connection, from [`next_connection`]. A front sets it on the requests that add to or end a transaction of
     /// the explicit flow. Only the coordinator's broker serves those then, and it refuses a late one on a replaced connection.
-    /// A front with exclusive queues sets it on every request, from its [`QueueOwner`](crate::QueueOwner).
+    /// A front with exclusive queues sets it on every request, from its `QueueOwner`.
     pub connection: Option<Connection>,
     /// Set by a Kubernetes operator. Administrative requests are rejected once another operator has a later epoch.
     pub operator_epoch: Option<u64>,
     /// The caller's trace. It is copied into the records that the broker builds for this request, unless they have their own.
     pub trace: Option<Arc<TraceContext>>,
     /// Another broker forwarded the request, so it is not forwarded again.
-    pub(crate) forwarded: bool,
+    pub forwarded: bool,
     /// Where the caller is, if it has named its zone.
-    pub(crate) locality: Locality,
+    pub locality: Locality,
     /// Set if the broker stores records that a client has published earlier. They count as that client's.
-    pub(crate) on_behalf_of: Option<Principal>,
+    pub on_behalf_of: Option<Principal>,
     /// The caller has the grants on a queue that this request needs for the queue's own dead letters.
-    pub(crate) reaches_own_letters: bool,
+    pub reaches_own_letters: bool,
 }
 
 impl RequestContext {
     /// A request that is not authenticated. It is denied everything until it gets a principal.
-    pub(crate) fn anonymous(listener: ListenerName, deadline: Deadline) -> Self {
+    pub fn anonymous(listener: ListenerName, deadline: Deadline) -> Self {
         Self {
             principal: Principal::default(),
             operation: None,
@@ -101,12 +101,12 @@ impl RequestContext {
     }
 
     /// A request of the broker itself.
-    pub(crate) fn system(deadline: Deadline) -> Self {
+    pub fn system(deadline: Deadline) -> Self {
         Self { principal: Principal::SYSTEM, ..Self::anonymous(ListenerName::PRIMARY, deadline) }
     }
 
     /// The context for work that the broker does on behalf of this request, which must be authorized already.
-    pub(crate) fn elevated(&self) -> Self {
+    pub fn elevated(&self) -> Self {
         Self { principal: Principal::SYSTEM, ..self.clone() }
     }
 
@@ -129,7 +129,7 @@ impl RequestContext {
     }
 
     /// Cancelled once the caller has been asked to move to a new connection. A stream that allows it then ends with
-    /// [`RequestError::connection_renewed`](crate::RequestError::connection_renewed).
+    /// [`RequestError::connection_renewed`](crate::error::RequestError::connection_renewed).
     #[must_use]
     pub fn connection_renewed(&self) -> CancellationToken {
         self.client.as_ref().map(|client| client.renewed.clone()).unwrap_or_default()

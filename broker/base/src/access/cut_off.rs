@@ -8,7 +8,7 @@ use super::Principal;
 use crate::error::RequestError;
 
 /// How long requests may continue after their authentication has ended. It is long enough for a write to report its result.
-pub(crate) const GRACE: Duration = Duration::from_secs(1);
+pub const GRACE: Duration = Duration::from_secs(1);
 
 impl Principal {
     /// Checks that this authentication has not ended.

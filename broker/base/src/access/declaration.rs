@@ -30,7 +30,8 @@ pub struct Declaration<'a> {
 }
 
 impl<'a> Declaration<'a> {
-    pub(crate) fn topic(ctx: &'a RequestContext, name: &'a str) -> Self {
+    /// The caller's declaration of a topic.
+    pub fn topic(ctx: &'a RequestContext, name: &'a str) -> Self {
         Self { ctx, resource: Resource::Topic(name), permission: Permission::Create, is_queue: false }
     }
 
@@ -40,11 +41,13 @@ impl<'a> Declaration<'a> {
         Self { is_queue: true, ..Self::group(ctx, name) }
     }
 
-    pub(crate) fn group(ctx: &'a RequestContext, name: &'a str) -> Self {
+    /// The caller's declaration of a group.
+    pub fn group(ctx: &'a RequestContext, name: &'a str) -> Self {
         Self { ctx, resource: Resource::Group(name), permission: Permission::Manage, is_queue: false }
     }
 
-    pub(crate) fn exchange(ctx: &'a RequestContext, name: &'a str) -> Self {
+    /// The caller's declaration of an exchange.
+    pub fn exchange(ctx: &'a RequestContext, name: &'a str) -> Self {
         Self { ctx, resource: Resource::Exchange(name), permission: Permission::Manage, is_queue: false }
     }
 
@@ -55,17 +58,17 @@ impl<'a> Declaration<'a> {
     }
 
     /// Whether the caller may learn that it exists. Nothing is audited.
-    pub(crate) fn may_confirm(self) -> bool {
+    pub fn may_confirm(self) -> bool {
         decide(self.ctx, Permission::Describe, self.resource).is_ok()
     }
 
     /// As [`Self::may_change`], with an audited denial.
-    pub(crate) fn authorize_change(self) -> Result<(), RequestError> {
+    pub fn authorize_change(self) -> Result<(), RequestError> {
         self.authorize(self.permission)
     }
 
     /// As [`Self::may_confirm`], with an audited denial. A declaration that begins with a lookup calls it first.
-    pub(crate) fn authorize_lookup(self) -> Result<(), RequestError> {
+    pub fn authorize_lookup(self) -> Result<(), RequestError> {
         self.authorize(Permission::Describe)
     }
 
@@ -80,12 +83,12 @@ impl<'a> Declaration<'a> {
     }
 
     /// Runs the steps that the caller's grants allow.
-    pub(crate) async fn run<T>(self, steps: Steps<'_, T>) -> Result<T, RequestError> {
+    pub async fn run<T>(self, steps: Steps<'_, T>) -> Result<T, RequestError> {
         steps.run(self.may_confirm(), self.may_change()).await
     }
 
     /// As [`Self::run`] for a binding, whose grants depend on what it leads to. Both of its ends must be visible to confirm it.
-    pub(crate) async fn run_binding<T>(
+    pub async fn run_binding<T>(
         ctx: &RequestContext,
         binding: &Binding,
         may_change: bool,
@@ -96,11 +99,11 @@ impl<'a> Declaration<'a> {
 }
 
 /// The two ways to serve a declaration. They are separate, so that no race can turn a comparison into a change.
-pub(crate) struct Steps<'a, T> {
+pub struct Steps<'a, T> {
     /// Creates, repairs or compares it. It MUST authorize everything that it does.
-    pub(crate) change: BoxFuture<'a, Result<T, RequestError>>,
+    pub change: BoxFuture<'a, Result<T, RequestError>>,
     /// Compares it, and MUST change nothing. It returns `None` if only `change` can satisfy the request.
-    pub(crate) confirm: BoxFuture<'a, Result<Option<T>, RequestError>>,
+    pub confirm: BoxFuture<'a, Result<Option<T>, RequestError>>,
 }
 
 impl<T> Steps<'_, T> {
@@ -124,7 +127,7 @@ impl<T> Steps<'_, T> {
 }
 
 /// Whether the caller may describe both ends of a binding.
-pub(crate) fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
+pub fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
     let destination = match &binding.destination {
         Destination::Queue(name) => Resource::Group(name.as_str()),
         Destination::Topic(name) => Resource::Topic(name.as_str()),
@@ -135,7 +138,7 @@ pub(crate) fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
 
 /// Gives the `declared` settings the deletion protection of the `stored` ones, unless they ask for one that is missing there.
 /// `key` is the protection's key.
-pub(crate) fn keep_protection(declared: &mut Settings, stored: &Settings, key: &str) {
+pub fn keep_protection(declared: &mut Settings, stored: &Settings, key: &str) {
     let is_protected = |settings: &Settings| settings.parse(key) == Some(true);
     if is_protected(stored) || !is_protected(declared) {
         declared.set(key, stored.get(key).map(str::to_owned));

@@ -32,7 +32,7 @@ pub(crate) struct ClusterView {
     pub(super) users_version_at_upgrade: AtomicU64,
 }
 
-pub(crate) struct KnownUser {
+pub struct KnownUser {
     record: UserRecord,
     expressions: Expressions,
     recent_names: Arc<Mutex<RecentNames>>,

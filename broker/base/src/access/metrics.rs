@@ -17,7 +17,7 @@ struct ByQuota {
 
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AccessMetrics {
+pub struct AccessMetrics {
     pub(crate) failed_authentications: Counter,
     pub(crate) denials: Counter,
     throttled: Family<ByQuota, Counter<f64, AtomicU64>>,

@@ -26,7 +26,7 @@ mod declared_names;
 mod expressions;
 mod known_user;
 mod logins;
-pub(crate) mod metrics;
+pub mod metrics;
 mod namespace;
 mod owner;
 mod pacing;
@@ -42,18 +42,16 @@ mod rehash;
 mod revocation;
 mod scram;
 mod signature;
-#[cfg(test)]
-pub(crate) mod test_users;
+#[cfg(any(test, feature = "test-util"))]
+#[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests call it")]
+pub mod test_users;
 mod user_pages;
 mod work;
 
-pub(crate) use self::authorize::{
+pub(crate) use self::audit::LineLimit;
+pub use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
     may_describe, permits, require_broker, require_caller,
-};
-pub(crate) use self::{
-    audit::LineLimit, binding::BINDING_BYTES, cut_off::GRACE, principal::CLOCK_CHECK,
-    producers::KnownProducers,
 };
 pub use self::{
     authenticate::{Access, Credentials},
@@ -69,7 +67,8 @@ pub use self::{
     signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
     work::Work,
 };
-pub(crate) use self::{
+pub use self::{binding::BINDING_BYTES, cut_off::GRACE, principal::CLOCK_CHECK, producers::KnownProducers};
+pub use self::{
     clients::{Client, ClientReport, Receiving},
     declaration::{Steps, keep_protection, sees_binding},
     owner::{

@@ -22,7 +22,7 @@ impl RequestContext {
     }
 
     /// As [`Self::require`], for all names in the namespace with this prefix.
-    pub(crate) fn require_all(
+    pub fn require_all(
         &self,
         permission: Permission,
         kind: ResourceKind,
@@ -32,12 +32,12 @@ impl RequestContext {
     }
 
     /// As [`Self::permits`], for all names in the namespace with this prefix.
-    pub(crate) fn permits_all(&self, permission: Permission, kind: ResourceKind, prefix: &str) -> bool {
+    pub fn permits_all(&self, permission: Permission, kind: ResourceKind, prefix: &str) -> bool {
         self.names_for(kind, prefix).iter().all(|name| self.permits(permission, kind, name))
     }
 
     /// Whether [`Self::require_namespace`] would accept an authenticated caller. Nothing is audited.
-    pub(crate) fn permits_any(&self, prefix: &str) -> bool {
+    pub fn permits_any(&self, prefix: &str) -> bool {
         let Kind::User(caller) = &self.principal.0 else { return true };
         let user = caller.account.record();
         user.credential.rabbitmq().is_some_and(|access| access.hosts.contains_key(prefix))

@@ -27,13 +27,13 @@ use super::{
 use crate::{config::AuthMode, error::RequestError};
 
 /// The name of the user in the stored form of an owner.
-pub(crate) fn owner_name(owner: &str) -> &str {
+pub fn owner_name(owner: &str) -> &str {
     stored_name(Owner::parse(owner).user)
 }
 
 impl RequestContext {
     /// Whether the caller has all these grants. Nothing is audited.
-    pub(crate) fn meets(&self, needs: Needs<'_>) -> bool {
+    pub fn meets(&self, needs: Needs<'_>) -> bool {
         match &self.principal.0 {
             Kind::Unauthenticated => false,
             Kind::System | Kind::Trusted(_) => true,
@@ -42,7 +42,7 @@ impl RequestContext {
     }
 
     /// The terms on which the caller sets up a route with these needs.
-    pub(crate) fn terms(&self, needs: Needs<'_>) -> Terms {
+    pub fn terms(&self, needs: Needs<'_>) -> Terms {
         match &self.principal.0 {
             Kind::User(caller) => needs.terms(&caller.account.record()),
             Kind::Unauthenticated | Kind::System | Kind::Trusted(_) => UNKNOWN_TERMS,
@@ -50,7 +50,7 @@ impl RequestContext {
     }
 
     /// Whether the caller is this owner.
-    pub(crate) fn is_owner(&self, owner: &str) -> bool {
+    pub fn is_owner(&self, owner: &str) -> bool {
         let (owner, Kind::User(caller)) = (Owner::parse(owner), &self.principal.0) else { return false };
         owner.user == self.principal.name() && owner.id == Some(&*caller.account.record_with_id().1)
     }
@@ -58,7 +58,7 @@ impl RequestContext {
 
 impl Access {
     /// The caller in the stored form of an owner. `None` while authentication is off, and for the broker's own work.
-    pub(crate) fn owner_for(&self, ctx: &RequestContext) -> Option<String> {
+    pub fn owner_for(&self, ctx: &RequestContext) -> Option<String> {
         let user = ctx.principal.name();
         match &ctx.principal.0 {
             _ if self.mode() == AuthMode::Off => None,
@@ -73,22 +73,22 @@ impl Access {
     }
 
     /// Whether nobody is known to have set up an object with this stored owner.
-    pub(crate) fn is_unowned(owner: Option<&str>) -> bool {
+    pub fn is_unowned(owner: Option<&str>) -> bool {
         owner.is_none_or(|owner| owner.strip_prefix("system:") == Some(ANONYMOUS))
     }
 
     /// The users on whom routes depend, as this broker knows them. `None` while authentication is off.
-    pub(crate) fn owners(&self) -> Option<Arc<Owners>> {
+    pub fn owners(&self) -> Option<Arc<Owners>> {
         (self.mode() != AuthMode::Off).then(|| self.accounts.owners())
     }
 
     /// Starts a round of `task` whenever [`Self::owners`] has changed.
-    pub(crate) fn on_new_owners<'a>(&self, task: Task<'a>) -> Task<'a> {
+    pub fn on_new_owners<'a>(&self, task: Task<'a>) -> Task<'a> {
         task.on_change(self.accounts.changes())
     }
 
     /// The users as the quorum has them now, and as they would be after `change`.
-    pub(crate) async fn owners_around(
+    pub async fn owners_around(
         &self,
         change: impl FnOnce(&mut Vec<UserRecord>),
     ) -> Result<[Owners; 2], RequestError> {
@@ -104,7 +104,7 @@ impl Access {
 
     /// The user of `ctx` with its current grants, whether or not its credentials are still valid. `None` if the user was
     /// deleted. `owner` is the result of [`Self::owner_for`] when the work began.
-    pub(crate) fn renew(&self, ctx: &RequestContext, owner: Option<&str>) -> Option<Principal> {
+    pub fn renew(&self, ctx: &RequestContext, owner: Option<&str>) -> Option<Principal> {
         match (owner.map(Owner::parse), &ctx.principal.0) {
             (Some(Owner { user, id: Some(id), .. }), Kind::User(caller)) => Some(
                 self.accounts

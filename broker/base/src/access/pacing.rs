@@ -111,12 +111,12 @@ impl Principal {
     }
 
     /// Whether this broker charges its quotas, including those that it is given later.
-    pub(crate) fn is_metered(&self) -> bool {
+    pub fn is_metered(&self) -> bool {
         self.metered().is_some()
     }
 
     /// The current limit per second, if there is one.
-    pub(crate) fn rate(&self, quota: Quota) -> Option<u64> {
+    pub fn rate(&self, quota: Quota) -> Option<u64> {
         self.metered().map(|account| account.rate(quota)).filter(|rate| *rate > 0)
     }
 
@@ -124,7 +124,7 @@ impl Principal {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the pause would be longer than `patience` allows. Nothing is charged then.
-    pub(crate) fn pace<const N: usize>(
+    pub fn pace<const N: usize>(
         &self,
         costs: &[(Quota, u64); N],
         patience: Patience,
@@ -157,7 +157,7 @@ impl Principal {
     ///
     /// # Errors
     /// As [`Self::pace`].
-    pub(crate) async fn await_turn<const N: usize>(
+    pub async fn await_turn<const N: usize>(
         &self,
         costs: &[(Quota, u64); N],
         patience: Patience,
@@ -169,7 +169,7 @@ impl Principal {
     }
 
     /// Sleeps for `time`, and counts it as a wait for `quota`.
-    pub(crate) async fn pause(&self, quota: Quota, time: Duration) {
+    pub async fn pause(&self, quota: Quota, time: Duration) {
         tokio::time::sleep(time).await;
         if let Some(account) = self.metered() {
             account.usage.metrics.throttled(quota.label(), time);
@@ -177,7 +177,7 @@ impl Principal {
     }
 
     /// Charges a request that must not wait. It never raises the debt to where other requests are refused.
-    pub(crate) fn charge_without_wait(&self, quota: Quota, amount: u64) {
+    pub fn charge_without_wait(&self, quota: Quota, amount: u64) {
         let Some(account) = self.metered() else { return };
         let amount = self.due(quota, Measure::Transferred, amount);
         account.with_bucket(quota, |bucket, rate| {

@@ -37,7 +37,7 @@ pub(super) async fn wrong_password(began: Instant) -> RequestError {
 
 impl Access {
     /// Whether `peer` has no TLS, on a listener where such a client logs in with a password.
-    pub(crate) fn takes_only_passwords(&self, listener: ListenerName, peer: &Peer) -> bool {
+    pub fn takes_only_passwords(&self, listener: ListenerName, peer: &Peer) -> bool {
         *peer == Peer::Plaintext && self.passwords_without_tls.iter().any(|name| name == listener.0)
     }
 

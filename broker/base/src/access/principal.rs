@@ -18,7 +18,7 @@ use crate::error::RequestError;
 /// The name of the broker itself.
 pub(super) const SYSTEM: &str = "system:internal";
 /// The wall clock is read again after this long, because it can be set while a timer runs.
-pub(crate) const CLOCK_CHECK: Duration = Duration::from_secs(60);
+pub const CLOCK_CHECK: Duration = Duration::from_secs(60);
 
 /// Who sent a request. Only [`super::Access`] creates one that is allowed anything.
 #[derive(Clone, Default)]
@@ -131,7 +131,8 @@ impl Caller {
 }
 
 impl Principal {
-    pub(crate) const SYSTEM: Self = Self(Kind::System, None);
+    /// The broker itself, which may do everything.
+    pub const SYSTEM: Self = Self(Kind::System, None);
 
     /// Whether it is a user. Other principals have no quotas and never expire.
     #[must_use]
@@ -140,12 +141,12 @@ impl Principal {
     }
 
     /// Whether its user has lost any access since it authenticated.
-    pub(crate) fn is_revoked(&self) -> bool {
+    pub fn is_revoked(&self) -> bool {
         matches!(&self.0, Kind::User(caller) if caller.revoked.is_cancelled())
     }
 
     /// When its client certificate expires, if that is how it authenticated.
-    pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
+    pub fn certificate_expiry(&self) -> Option<SystemTime> {
         match &self.0 {
             Kind::User(caller) if caller.method == Method::Certificate => caller.expires,
             _ => None,
@@ -180,7 +181,7 @@ impl Principal {
     }
 
     /// Writes a user's login to the audit log. `ctx` describes the client.
-    pub(crate) fn audit_login(&self, ctx: &RequestContext) {
+    pub fn audit_login(&self, ctx: &RequestContext) {
         if let Kind::User(caller) = &self.0 {
             caller.account.auditor.login(ctx, self);
         }

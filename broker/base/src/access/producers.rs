@@ -14,11 +14,11 @@ const MAX_PRODUCERS: usize = 100_000;
 
 /// For each producer id, the last user that its coordinator accepted.
 #[derive(Default)]
-pub(crate) struct KnownProducers(Mutex<HashMap<i64, Principal>>);
+pub struct KnownProducers(Mutex<HashMap<i64, Principal>>);
 
 impl KnownProducers {
     /// Whether `principal` needs no check. A user that has lost any access since is checked again.
-    pub(crate) fn allows(&self, principal: &Principal, producer_id: i64) -> bool {
+    pub fn allows(&self, principal: &Principal, producer_id: i64) -> bool {
         let is_current = |known: &Principal| {
             known.name() == principal.name()
                 && matches!(&known.0, Kind::User(caller) if caller.check_valid().is_ok())
@@ -27,7 +27,7 @@ impl KnownProducers {
     }
 
     /// The coordinator has accepted `principal`.
-    pub(crate) fn remember(&self, principal: &Principal, producer_id: i64) {
+    pub fn remember(&self, principal: &Principal, producer_id: i64) {
         if !principal.is_user() {
             return;
         }

@@ -22,7 +22,7 @@ use crate::error::{RequestError, quoted};
 
 /// A rate that is limited per user and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Quota {
+pub enum Quota {
     /// Bytes of requests, or of the records that they write.
     BytesIn,
     /// Bytes of responses, or of the records that are read for them.
@@ -142,7 +142,7 @@ impl Account {
 }
 
 /// Counts as one connection of a user until it is dropped.
-pub(crate) struct ConnectionPermit {
+pub struct ConnectionPermit {
     account: Option<Arc<Account>>,
     is_renewed: bool,
 }
@@ -161,7 +161,7 @@ impl ConnectionPermit {
 
     /// A permit to replace this one when its connection is renewed, which leaves room for the successor. `None` if the user has
     /// too many renewed connections.
-    pub(crate) fn renewed(&self) -> Option<Self> {
+    pub fn renewed(&self) -> Option<Self> {
         Self::take(self.account.as_ref(), true)
     }
 }
@@ -186,7 +186,7 @@ impl Principal {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if it has as many as its quota allows.
-    pub(crate) fn connect(&self) -> Result<ConnectionPermit, RequestError> {
+    pub fn connect(&self) -> Result<ConnectionPermit, RequestError> {
         let Some(account) = self.metered() else {
             return Ok(ConnectionPermit { account: None, is_renewed: false });
         };

@@ -33,13 +33,13 @@ impl RequestContext {
     }
 
     /// Checks that a caller who manages a queue may also send its messages elsewhere.
-    pub(crate) fn authorize_diversion(&self, queue: &str) -> Result<(), RequestError> {
+    pub fn authorize_diversion(&self, queue: &str) -> Result<(), RequestError> {
         let group = Resource::Group(queue);
         if self.only_configures(group) { authorize(self, Permission::Read, group) } else { Ok(()) }
     }
 
     /// Checks that a topic or an exchange may be the destination of the caller's binding.
-    pub(crate) fn authorize_destination(&self, resource: Resource<'_>) -> Result<(), RequestError> {
+    pub fn authorize_destination(&self, resource: Resource<'_>) -> Result<(), RequestError> {
         let (kind, name) = resource.in_grants();
         require_caller(self)?;
         match self.ask_rabbitmq(&[Permission::Write, Permission::Manage], resource, &|access, user| {
@@ -52,7 +52,7 @@ impl RequestContext {
     }
 
     /// Checks that the caller may bind `source` to `destination` if that is a generated name, which needs no grant.
-    pub(crate) fn authorize_generated_destination(
+    pub fn authorize_generated_destination(
         &self,
         source: &str,
         destination: &str,

@@ -39,7 +39,7 @@ impl Default for Reads {
 
 /// The right to read once. Charge the read with [`Principal::charge_read`] before dropping it.
 #[derive(Default)]
-pub(crate) struct ReadTurn(Option<Held>);
+pub struct ReadTurn(Option<Held>);
 
 struct Held {
     account: Arc<Account>,
@@ -59,7 +59,7 @@ impl ReadTurn {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if that takes longer than `patience` allows, or `DEADLINE_EXCEEDED`.
-    pub(crate) async fn wait(ctx: &RequestContext, patience: Patience) -> Result<Self, RequestError> {
+    pub async fn wait(ctx: &RequestContext, patience: Patience) -> Result<Self, RequestError> {
         let Some(account) = ctx.principal.metered().filter(|account| account.rate(Quota::BytesOut) > 0)
         else {
             return Ok(Self(None));
@@ -97,7 +97,7 @@ impl ReadTurn {
     }
 
     /// Runs a read that may be a long poll.
-    pub(crate) async fn long_poll<T>(&mut self, read: impl Future<Output = T>) -> T {
+    pub async fn long_poll<T>(&mut self, read: impl Future<Output = T>) -> T {
         let mut read = Box::pin(read);
         if self.0.is_some() {
             if let Ok(found) = tokio::time::timeout(IDLE_AFTER, &mut read).await {
@@ -111,13 +111,13 @@ impl ReadTurn {
 
 impl Principal {
     /// The size limit of a read that asks for `max_bytes`.
-    pub(crate) fn read_limit(&self, max_bytes: u32) -> u32 {
+    pub fn read_limit(&self, max_bytes: u32) -> u32 {
         let piece = self.rate(Quota::BytesOut).map(|rate| (rate / READS_PER_SECOND).max(MIN_READ));
         piece.and_then(|piece| u32::try_from(piece).ok()).map_or(max_bytes, |piece| piece.min(max_bytes))
     }
 
     /// Whether other reads have run up so much debt that the result of a long poll should be dropped and read again.
-    pub(crate) fn is_overdrawn(&self) -> bool {
+    pub fn is_overdrawn(&self) -> bool {
         self.metered().is_some_and(|account| account.delay(Quota::BytesOut) > MAX_WAIT)
     }
 }

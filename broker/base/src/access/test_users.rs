@@ -11,23 +11,23 @@ use super::{
 };
 
 /// A user named `app` without grants.
-pub(crate) async fn user(method: Method, quotas: Quotas) -> Principal {
+pub async fn user(method: Method, quotas: Quotas) -> Principal {
     authenticate(method, quotas, None).await
 }
 
 /// A user named `app` with these grants.
-pub(crate) async fn granted(grants: &[&str]) -> Principal {
+pub async fn granted(grants: &[&str]) -> Principal {
     let grants = grants.iter().flat_map(|grant| Grant::parse(grant).unwrap()).collect();
     principal(grants, Method::Token, Quotas::default(), None).await
 }
 
 /// A user named `app` whose credentials have expired.
-pub(crate) async fn expired_user() -> Principal {
+pub async fn expired_user() -> Principal {
     authenticate(Method::Oidc, Quotas::default(), Some(SystemTime::UNIX_EPOCH)).await
 }
 
 /// A user named `app` whose credentials expire at `expires`.
-pub(crate) async fn authenticate(method: Method, quotas: Quotas, expires: Option<SystemTime>) -> Principal {
+pub async fn authenticate(method: Method, quotas: Quotas, expires: Option<SystemTime>) -> Principal {
     principal(Vec::new(), method, quotas, expires).await
 }
 

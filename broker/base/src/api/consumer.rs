@@ -1,4 +1,4 @@
-//! Consumers of queues, which get messages pushed through a [`QueueChannel`](crate::QueueChannel).
+//! Consumers of queues, which get messages pushed through a `QueueChannel`.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub struct ConsumerSpec {
     pub queue: String,
     /// The most unsettled messages that it may have. With 0, only the rate at which the front takes them limits it.
     pub prefetch: u32,
-    /// Its messages are acknowledged once the front has [written](crate::QueueChannel::written) them. No prefetch applies.
+    /// Its messages are acknowledged once the front has written them. No prefetch applies.
     pub auto_ack: bool,
     /// It gets messages only while no consumer with a higher priority can take one.
     pub priority: i32,

@@ -24,7 +24,7 @@ pub struct QueueDeclaration {
     pub name: DeclaredName,
     /// Whether it must outlive its broker. It has no effect on an exclusive queue.
     pub durable: bool,
-    /// Whether only the request's connection may use it, apart from sending. It ends with the [`QueueOwner`](crate::QueueOwner).
+    /// Whether only the request's connection may use it, apart from sending. It ends with the `QueueOwner`.
     pub exclusive: bool,
     /// Whether it is deleted when its last consumer leaves.
     pub auto_delete: bool,

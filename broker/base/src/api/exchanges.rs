@@ -148,7 +148,7 @@ pub struct Deduplication {
     pub id: Option<String>,
 }
 
-/// A message for a [`Publisher`](crate::Publisher).
+/// A message for a `Publisher`.
 #[derive(Clone)]
 pub struct RoutedMessage {
     /// Where it is published to.
@@ -203,7 +203,7 @@ pub enum PublishOutcome {
     Refused(RequestError),
 }
 
-/// What a [`Publisher`](crate::Publisher) reports.
+/// What a `Publisher` reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishEvent {
     /// The outcome of a message. Each has exactly one, and they are reported in the order of publishing.

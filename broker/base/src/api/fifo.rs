@@ -13,7 +13,7 @@ use super::{
 /// The setting of an exchange with the random ID that tells a FIFO topic from an earlier one with its name.
 pub const FIFO_TOPIC_ID: &str = "sns.id";
 
-/// A message for [`Exchanges::publish_fifo`](crate::Exchanges::publish_fifo).
+/// A message for `Exchanges::publish_fifo`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FifoMessage {
     /// Its ID, unless it is a duplicate.

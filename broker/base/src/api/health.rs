@@ -24,7 +24,7 @@ pub struct Problem {
 
 impl Problem {
     /// An unknown reason is a warning.
-    pub(crate) fn new(reason: ReportedReason, message: String) -> Self {
+    pub fn new(reason: ReportedReason, message: String) -> Self {
         let severity = match &reason {
             ReportedReason::Known(reason) => reason.row().severity,
             ReportedReason::Unknown(_) => Severity::Warning,

@@ -1,4 +1,4 @@
-//! What the loops that read a mirror's source exchange with [`Mirrors`](crate::Mirrors).
+//! What the loops that read a mirror's source exchange with `Mirrors`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -94,7 +94,7 @@ pub struct SourcePositions {
 
 impl SourcePositions {
     /// All topics in which one of its groups has offsets.
-    pub(crate) fn topics_of<'a>(&'a self, group: &'a SourceGroup) -> BTreeSet<&'a TopicName> {
+    pub fn topics_of<'a>(&'a self, group: &'a SourceGroup) -> BTreeSet<&'a TopicName> {
         let others = self.other_topics.get(&group.name).into_iter().flatten();
         group.offsets.iter().map(|offset| &offset.topic).chain(others).collect()
     }

@@ -13,13 +13,16 @@ use crate::{
 /// Written as `TOPIC_ID-PARTITION-OFFSET`. A topic that is created again has another ID, so an old position names none of its
 /// messages. Pages follow the order of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Position {
-    pub(crate) partition: PartitionId,
-    pub(crate) offset: u64,
+pub struct Position {
+    /// The partition that stores the message.
+    pub partition: PartitionId,
+    /// The message's offset there.
+    pub offset: u64,
 }
 
 impl Position {
-    pub(crate) fn parse(field: &str, text: &str) -> Result<Self, RequestError> {
+    /// Reads the written form. An error names `field`.
+    pub fn parse(field: &str, text: &str) -> Result<Self, RequestError> {
         let read = || {
             let (topic, rest) = text.split_once('-')?;
             let (index, offset) = rest.split_once('-')?;

@@ -23,7 +23,7 @@ pub struct Record {
 
 impl Record {
     /// The memory that it takes.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         let headers = self.headers.iter().map(|header| (header.key.len(), header.value.as_ref()));
         crate::memory::record_bytes(self.key.as_ref(), self.value.as_ref(), headers)
     }

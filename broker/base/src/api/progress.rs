@@ -57,7 +57,7 @@ impl StuckApplication {
     const MIN_FAILURES: u64 = 10;
 
     /// `None` if these figures are normal.
-    pub(crate) fn of(name: &str, is_queue: bool, stalled_ms: u64, failures: u64) -> Option<Self> {
+    pub fn of(name: &str, is_queue: bool, stalled_ms: u64, failures: u64) -> Option<Self> {
         let is_stuck = stalled_ms >= Self::MIN_STALLED_MS || failures >= Self::MIN_FAILURES;
         is_stuck.then(|| Self { name: name.to_owned(), is_queue, stalled_ms, failures })
     }

@@ -37,7 +37,7 @@ pub struct RecordRef<'a> {
 
 impl<'a> RecordRef<'a> {
     /// `headers` are those of `record`.
-    pub(crate) fn of(record: &'a Record, headers: &'a [HeaderRef<'a>]) -> Self {
+    pub fn of(record: &'a Record, headers: &'a [HeaderRef<'a>]) -> Self {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         Self { key, value, headers, timestamp_ms: record.timestamp_ms }
     }

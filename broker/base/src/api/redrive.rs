@@ -22,7 +22,8 @@ pub struct Redriven {
 }
 
 impl Redriven {
-    pub(crate) fn refuse(&mut self, count: u64, why: String) {
+    /// Counts dead letters that cannot return. Only the first reason is kept.
+    pub fn refuse(&mut self, count: u64, why: String) {
         self.refused += count;
         self.refusal.get_or_insert(why);
     }
@@ -30,7 +31,7 @@ impl Redriven {
 
 /// A queue that `QueueAdmin::redrive_source` has accepted as the source of a redrive task.
 #[derive(Clone, Copy, Debug)]
-pub struct RedriveSource<'a>(pub(crate) &'a QueueInfo);
+pub struct RedriveSource<'a>(pub &'a QueueInfo);
 
 /// Why a redrive task was not started.
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +94,8 @@ pub struct RedriveTask {
     pub failure: Option<String>,
     /// When it started, in milliseconds since the Unix epoch.
     pub started_ms: i64,
-    pub(crate) updated_ms: i64,
+    /// When it last reported, in milliseconds since the Unix epoch.
+    pub updated_ms: i64,
     /// The user that started it, unless the listener is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<String>,

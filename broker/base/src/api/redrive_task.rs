@@ -17,21 +17,23 @@ use crate::{
 /// Followed by a task's id: the task as JSON. Only the task itself updates it.
 const PREFIX: &str = crate::audit::groups::REDRIVE_TASK_PREFIX;
 /// The id of the task that was cancelled last.
-pub(crate) const CANCEL: &str = "sqs.move.cancel";
+pub const CANCEL: &str = "sqs.move.cancel";
 /// A task that has not reported for this long has lost its broker. One step takes at most three request timeouts.
 const LOST_AFTER_MS: i64 = 120_000;
-pub(crate) const LOST: &str =
+/// The failure of a task that has lost its broker.
+pub const LOST: &str =
     "The broker that ran the task stopped. Start another task to move the remaining messages.";
 
 impl RedriveStatus {
-    pub(crate) fn is_active(self) -> bool {
+    /// Whether the task has not ended yet.
+    pub fn is_active(self) -> bool {
         matches!(self, Self::Running | Self::Cancelling)
     }
 }
 
 impl RedriveTask {
     /// The task sorts after `previous` even if this broker's clock is behind.
-    pub(crate) fn new(
+    pub fn new(
         previous: Option<&Self>,
         destination: Option<String>,
         rate: Option<u32>,
@@ -52,18 +54,19 @@ impl RedriveTask {
         }
     }
 
-    pub(crate) fn started_by(self, ctx: &RequestContext) -> Self {
+    /// Records the caller as the task's user, if the caller is a user.
+    pub fn started_by(self, ctx: &RequestContext) -> Self {
         Self { user: ctx.principal.is_user().then(|| ctx.principal.name().to_owned()), ..self }
     }
 
     /// Only the user that started a task and administrators may list or cancel it.
-    pub(crate) fn is_visible_to(&self, ctx: &RequestContext) -> bool {
+    pub fn is_visible_to(&self, ctx: &RequestContext) -> bool {
         self.user.as_deref() == Some(ctx.principal.name())
             || ctx.permits(Permission::Manage, ResourceKind::Cluster, "")
     }
 
     /// The tasks of a queue, newest first.
-    pub(crate) fn all(settings: &Settings, now_ms: i64) -> Vec<Self> {
+    pub fn all(settings: &Settings, now_ms: i64) -> Vec<Self> {
         let stored = settings.iter().filter(|(key, _)| key.starts_with(PREFIX));
         let mut tasks: Vec<Self> = stored.filter_map(|(_, text)| serde_json::from_str(text).ok()).collect();
         for task in tasks.iter_mut().filter(|task| task.status.is_active()) {
@@ -77,11 +80,13 @@ impl RedriveTask {
         tasks
     }
 
-    pub(crate) fn key(&self) -> String {
+    /// The key of the setting that stores the task.
+    pub fn key(&self) -> String {
         format!("{PREFIX}{}", self.id)
     }
 
-    pub(crate) fn change(&self) -> (String, Option<String>) {
+    /// The change of the queue's settings that stores the task.
+    pub fn change(&self) -> (String, Option<String>) {
         (self.key(), Some(json!(self).to_string()))
     }
 }

@@ -55,8 +55,10 @@ pub struct ShareConfig {
 /// Who holds leases. Only the member settles them, and they end early when its session does.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ShareHolder {
-    pub(crate) member: u32,
-    pub(crate) session: u32,
+    /// A hash of the member's ID.
+    pub member: u32,
+    /// Tells the sessions of one member apart.
+    pub session: u32,
 }
 
 /// Asks for leases on records.

@@ -7,7 +7,8 @@ use tidemill_types::{GroupConfig, GroupMode, StartAt};
 
 use crate::api::ShareConfig;
 
-pub(crate) const PREFIX: &str = "share.";
+/// Comes before each share setting that a consumer group stores.
+pub const PREFIX: &str = "share.";
 
 impl ShareConfig {
     /// Deliveries before a record is given up, unless configured. It is Kafka's default.
@@ -15,7 +16,8 @@ impl ShareConfig {
     /// A member that is silent for this long is removed, as in Kafka.
     pub const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
-    pub(crate) fn of(config: &GroupConfig) -> Self {
+    /// Reads it from a group's configuration.
+    pub fn of(config: &GroupConfig) -> Self {
         if config.mode != GroupMode::Stream {
             return Self {
                 start_at: config.start_at.unwrap_or(StartAt::Earliest),
@@ -29,7 +31,7 @@ impl ShareConfig {
     }
 
     /// The configuration that stores this instead of `old`.
-    pub(crate) fn replacing(self, old: &GroupConfig) -> GroupConfig {
+    pub fn replacing(self, old: &GroupConfig) -> GroupConfig {
         let (mode, settings) = if has_fixed_topics(old) {
             (old.mode, self.settings)
         } else if self.settings.get(keys::TOPICS).is_some() {
@@ -43,17 +45,19 @@ impl ShareConfig {
         GroupConfig { mode, settings, start_at: Some(self.start_at), ..old.clone() }
     }
 
-    pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
+    /// The topics that the settings list.
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.settings.get(keys::TOPICS).into_iter().flat_map(|list| list.split(','))
     }
 
-    pub(crate) fn set_topics(&mut self, topics: &[&str]) {
+    /// Replaces the list of topics. An empty list removes the setting.
+    pub fn set_topics(&mut self, topics: &[&str]) {
         self.settings.set(keys::TOPICS, (!topics.is_empty()).then(|| topics.join(",")));
     }
 }
 
 /// Whether it is a FIFO queue or one with its own topic. Its workers do not expect other topics.
-pub(crate) fn has_fixed_topics(config: &GroupConfig) -> bool {
+pub fn has_fixed_topics(config: &GroupConfig) -> bool {
     match config.mode {
         GroupMode::Stream => false,
         GroupMode::Queue => config.settings.get(keys::TOPICS).is_none(),

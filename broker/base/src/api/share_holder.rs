@@ -15,17 +15,20 @@ fn low(value: u32, bits: u32) -> u64 {
 }
 
 impl ShareHolder {
-    pub(crate) fn attempt(self, request: u32) -> u64 {
+    /// The attempt of the leases that this request takes.
+    pub fn attempt(self, request: u32) -> u64 {
         u64::from(self.member) << (SESSION_BITS + REQUEST_BITS)
             | low(self.session, SESSION_BITS) << REQUEST_BITS
             | low(request, REQUEST_BITS)
     }
 
-    pub(crate) fn attempts_of_session(self) -> RangeInclusive<u64> {
+    /// The attempts of all requests of this session.
+    pub fn attempts_of_session(self) -> RangeInclusive<u64> {
         self.attempt(0)..=self.attempt(u32::MAX)
     }
 
-    pub(crate) fn attempts_of_member(self) -> RangeInclusive<u64> {
+    /// The attempts of all sessions of this member.
+    pub fn attempts_of_member(self) -> RangeInclusive<u64> {
         Self { session: 0, ..self }.attempt(0)..=Self { session: u32::MAX, ..self }.attempt(u32::MAX)
     }
 }

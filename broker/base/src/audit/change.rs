@@ -12,7 +12,7 @@ use super::text::{cleaned, label, value, word};
 
 /// The settings of a resource by name, for comparing two of its states.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fields(BTreeMap<String, String>);
+pub struct Fields(BTreeMap<String, String>);
 
 impl Fields {
     pub(crate) fn with(mut self, key: &str, value: impl Display) -> Self {
@@ -28,7 +28,8 @@ impl Fields {
         settings.iter().fold(self, |fields, (key, value)| fields.with(key, value))
     }
 
-    pub(crate) fn with_claim(self, claim: Option<&Claim>) -> Self {
+    /// Adds the owner and the UID of the claim, if there is one.
+    pub fn with_claim(self, claim: Option<&Claim>) -> Self {
         self.with_some("claim", claim.map(|claim| &claim.owner))
             .with_some("claim uid", claim.map(|claim| &claim.uid))
     }
@@ -36,38 +37,41 @@ impl Fields {
 
 /// A change of one resource. Secrets are removed from everything that is added to it.
 #[derive(Clone, Debug)]
-pub(crate) struct Change(pub(super) audit::Change);
+pub struct Change(pub(super) audit::Change);
 
 impl Change {
     /// A change of the resource `kind:name`.
-    pub(crate) fn new(action: &'static str, kind: &str, name: impl Display) -> Self {
+    pub fn new(action: &'static str, kind: &str, name: impl Display) -> Self {
         Self(audit::Change::new(action, format!("{kind}:{}", cleaned(&name.to_string()))))
     }
 
-    pub(crate) fn cluster(action: &'static str) -> Self {
+    /// A change of the cluster as a whole.
+    pub fn cluster(action: &'static str) -> Self {
         Self(audit::Change::new(action, "cluster".to_owned()))
     }
 
-    pub(crate) fn topic(action: &'static str, name: impl Display) -> Self {
+    /// A change of a topic.
+    pub fn topic(action: &'static str, name: impl Display) -> Self {
         Self::new(action, "topic", name)
     }
 
     /// A change of a consumer group or a queue.
-    pub(crate) fn group(action: &'static str, name: impl Display) -> Self {
+    pub fn group(action: &'static str, name: impl Display) -> Self {
         Self::new(action, "group", name)
     }
 
     /// Adds `key: value`.
-    pub(crate) fn with(self, key: &'static str, text: impl Display) -> Self {
+    pub fn with(self, key: &'static str, text: impl Display) -> Self {
         Self(self.0.with(key, value(key, &text.to_string())))
     }
 
-    pub(crate) fn with_some(self, key: &'static str, text: Option<impl Display>) -> Self {
+    /// Adds a detail if there is a `text`.
+    pub fn with_some(self, key: &'static str, text: Option<impl Display>) -> Self {
         self.with_each(key, text)
     }
 
     /// Adds `key: item` for each item, so that no limit on the length of a value can leave one out.
-    pub(crate) fn with_each(self, key: &'static str, items: impl IntoIterator<Item = impl Display>) -> Self {
+    pub fn with_each(self, key: &'static str, items: impl IntoIterator<Item = impl Display>) -> Self {
         items.into_iter().fold(self, |change, item| change.with(key, item))
     }
 
@@ -77,13 +81,13 @@ impl Change {
     }
 
     /// Adds `key: old -> new`. The key is the name of something, such as a partition.
-    pub(crate) fn with_move(self, key: &str, old: Option<i64>, new: Option<i64>) -> Self {
+    pub fn with_move(self, key: &str, old: Option<i64>, new: Option<i64>) -> Self {
         let shown = |number: Option<i64>| number.map_or_else(|| NONE.to_owned(), |number| number.to_string());
         Self(self.0.with(&label(key), format_args!("{} -> {}", shown(old), shown(new))))
     }
 
     /// Adds `key: old -> new` for each field that differs. Without `old`, it lists the fields of `new`.
-    pub(crate) fn with_fields(mut self, old: Option<&Fields>, new: &Fields) -> Self {
+    pub fn with_fields(mut self, old: Option<&Fields>, new: &Fields) -> Self {
         let keys: BTreeSet<&String> =
             old.into_iter().chain([new]).flat_map(|fields| fields.0.keys()).collect();
         for key in keys {
@@ -100,7 +104,7 @@ impl Change {
     }
 
     /// Adds `NOUN added: item` or `NOUN removed: item` for each item that is in only one of the lists.
-    pub(crate) fn with_set<T: Display>(mut self, noun: &'static str, old: &[T], new: &[T]) -> Self {
+    pub fn with_set<T: Display>(mut self, noun: &'static str, old: &[T], new: &[T]) -> Self {
         let [old, new] = [old, new].map(|items| items.iter().map(T::to_string).collect::<BTreeSet<_>>());
         for (verb, items) in [("added", new.difference(&old)), ("removed", old.difference(&new))] {
             for item in items {
@@ -110,18 +114,19 @@ impl Change {
         self
     }
 
-    pub(crate) fn has_details(&self) -> bool {
+    /// Whether any detail was added.
+    pub fn has_details(&self) -> bool {
         !self.0.details.is_empty()
     }
 
     /// With `false`, it is logged only if it turns out to have an effect, or may have.
-    pub(crate) fn expected(mut self, is_expected: bool) -> Self {
+    pub fn expected(mut self, is_expected: bool) -> Self {
         self.0.is_expected = is_expected;
         self
     }
 
     /// [`Self::expected`] if a comparison has found a difference.
-    pub(crate) fn expected_if_different(self) -> Self {
+    pub fn expected_if_different(self) -> Self {
         let is_different = self.has_details();
         self.expected(is_different)
     }

@@ -48,7 +48,7 @@ fn fields(config: &GroupConfig) -> Fields {
 }
 
 /// The creation or change of a configuration that must have `version`. `None` if only bookkeeping changes.
-pub(crate) fn configured(
+pub fn configured(
     table: &MetaTable,
     name: &GroupName,
     version: Option<Version>,
@@ -68,12 +68,13 @@ pub(crate) fn configured(
     (change.has_details() || !is_exact).then(|| change.expected_if_different())
 }
 
-pub(crate) fn temporary(name: &GroupName, config: &GroupConfig) -> Change {
+/// The creation of a temporary queue.
+pub fn temporary(name: &GroupName, config: &GroupConfig) -> Change {
     Change::group("create temporary queue", name).with_fields(None, &fields(config))
 }
 
 /// The removal of a configuration, which for a queue is its deletion.
-pub(crate) fn removed(name: &GroupName, old: &GroupConfig) -> Change {
+pub fn removed(name: &GroupName, old: &GroupConfig) -> Change {
     let action = if old.mode == GroupMode::Stream { REMOVE } else { "delete queue" };
     Change::group(action, name).with_fields(None, &fields(old))
 }

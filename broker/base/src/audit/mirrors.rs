@@ -10,7 +10,7 @@ use super::{Change, Fields, topics};
 use crate::config::BrokerConfig;
 
 /// An administrator's change of the mirror `name`, whose record is `old`.
-pub(crate) fn of_mirror(name: &str, old: Option<&MirrorRecord>, change: &MirrorChange) -> Option<Change> {
+pub fn of_mirror(name: &str, old: Option<&MirrorRecord>, change: &MirrorChange) -> Option<Change> {
     let mirror = |action| Change::new(action, "mirror", name);
     Some(match change {
         MirrorChange::Put { spec, claim, .. } => {

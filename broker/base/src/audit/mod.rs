@@ -9,20 +9,21 @@
 //! logins are in `access`.
 
 mod change;
-pub(crate) mod groups;
-pub(crate) mod mirrors;
+pub mod groups;
+pub mod mirrors;
 mod pending;
-pub(crate) mod routing;
+pub mod routing;
 pub(crate) mod schemas;
 #[cfg(test)]
 mod tests;
 mod text;
-pub(crate) mod topics;
+pub mod topics;
 pub(crate) mod users;
 
-pub(crate) use tidemill_runtime::audit::Outcome;
+pub use tidemill_runtime::audit::Outcome;
 
-pub(crate) use self::{
+pub(crate) use self::pending::Logged;
+pub use self::{
     change::{Change, Fields},
-    pending::{Audit, Logged, control_outcome, outcome_of},
+    pending::{Audit, control_outcome, outcome_of},
 };

@@ -17,11 +17,11 @@ use crate::{
 
 /// Changes that are in progress. If it is dropped, their outcome is logged as unknown.
 #[must_use = "dropping it logs an unknown outcome"]
-pub(crate) struct Audit(PendingChanges);
+pub struct Audit(PendingChanges);
 
 /// Resolves with a request's result once its audit lines are written. It is no `async fn`, which would be compiled for each caller.
 #[must_use = "the lines must be written before the response"]
-pub(crate) struct Logged<T> {
+pub struct Logged<T> {
     written: BoxFuture<'static, ()>,
     result: Option<Result<T, RequestError>>,
 }
@@ -39,26 +39,19 @@ impl<T> Future for Logged<T> {
 
 impl RequestContext {
     /// Logs a change before it is attempted.
-    pub(crate) fn audit(&self, change: Change) -> BoxFuture<'static, Audit> {
+    pub fn audit(&self, change: Change) -> BoxFuture<'static, Audit> {
         self.audit_each([Some(change)])
     }
 
     /// Logs the changes of one command. `None` stands for an item that is not worth a line.
-    pub(crate) fn audit_each(
-        &self,
-        changes: impl IntoIterator<Item = Option<Change>>,
-    ) -> BoxFuture<'static, Audit> {
+    pub fn audit_each(&self, changes: impl IntoIterator<Item = Option<Change>>) -> BoxFuture<'static, Audit> {
         let changes = changes.into_iter().map(|change| change.map(|change| change.0)).collect();
         Box::pin(PendingChanges::begin(changes, &|| self.actor()).map(Audit))
     }
 
     /// For the changes of temporary queues and their bindings, which some clients make for every request. Their lines are thinned
     /// like those of reads. Callers that are no users share the limit `shared`.
-    pub(crate) fn audit_temporary(
-        &self,
-        shared: &LineLimit,
-        changes: impl IntoIterator<Item = Change>,
-    ) -> Audit {
+    pub fn audit_temporary(&self, shared: &LineLimit, changes: impl IntoIterator<Item = Change>) -> Audit {
         let changes = changes.into_iter().map(|change| change.0).collect();
         Audit(PendingChanges::thinned(changes, &|| self.actor(), self.temporary_thinning(shared)))
     }
@@ -70,7 +63,7 @@ fn failure(error: &RequestError) -> Outcome {
 }
 
 /// The outcome of a change that the quorum has decided. `applied` tells that of one that it has accepted.
-pub(crate) fn outcome_of<T>(decision: &Result<T, Rejection>, applied: impl FnOnce(&T) -> Outcome) -> Outcome {
+pub fn outcome_of<T>(decision: &Result<T, Rejection>, applied: impl FnOnce(&T) -> Outcome) -> Outcome {
     let rejection = match decision {
         Ok(reply) => return applied(reply),
         Err(rejection) => rejection,
@@ -84,7 +77,7 @@ pub(crate) fn outcome_of<T>(decision: &Result<T, Rejection>, applied: impl FnOnc
 }
 
 /// The outcome of the item with this index of a control command that the quorum has accepted.
-pub(crate) fn control_outcome(reply: &ControlReply, index: usize) -> Outcome {
+pub fn control_outcome(reply: &ControlReply, index: usize) -> Outcome {
     // Some commands have one result for all their items.
     fn item<T>(results: &[Result<T, Rejection>], index: usize, is_changed: fn(&T) -> bool) -> Outcome {
         let result = results.get(index).or(results.first());
@@ -107,12 +100,12 @@ pub(crate) fn control_outcome(reply: &ControlReply, index: usize) -> Outcome {
 
 impl Audit {
     /// Logs that the changes took effect, unless `result` is an error. Returns `result`.
-    pub(crate) fn finish<T>(self, result: Result<T, RequestError>) -> Logged<T> {
+    pub fn finish<T>(self, result: Result<T, RequestError>) -> Logged<T> {
         self.finish_each(result, |_, _, _| Outcome::Changed)
     }
 
     /// As [`Self::finish`], with the details that `describe` finds in the result.
-    pub(crate) fn finish_with<T>(
+    pub fn finish_with<T>(
         self,
         result: Result<T, RequestError>,
         describe: impl Fn(&T, Change) -> Change,
@@ -124,11 +117,7 @@ impl Audit {
     }
 
     /// As [`Self::finish`], for a request that can succeed without changing anything.
-    pub(crate) fn finish_if<T>(
-        self,
-        result: Result<T, RequestError>,
-        is_changed: impl Fn(&T) -> bool,
-    ) -> Logged<T> {
+    pub fn finish_if<T>(self, result: Result<T, RequestError>, is_changed: impl Fn(&T) -> bool) -> Logged<T> {
         self.finish_each(result, |value, _, _| Outcome::changed_if(is_changed(value)))
     }
 
@@ -141,7 +130,7 @@ impl Audit {
     }
 
     /// Logs the outcome that `outcome` finds in the result for the change with each index. It may also revise the description.
-    pub(crate) fn finish_each<T>(
+    pub fn finish_each<T>(
         self,
         result: Result<T, RequestError>,
         outcome: impl Fn(&T, usize, &mut Change) -> Outcome,

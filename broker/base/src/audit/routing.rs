@@ -16,7 +16,7 @@ use super::{
 };
 
 /// What `change` will do if `table` is current.
-pub(crate) fn describe(table: &RoutingTable, change: &RoutingChange) -> Vec<Change> {
+pub fn describe(table: &RoutingTable, change: &RoutingChange) -> Vec<Change> {
     let stored =
         |name: &ExchangeName| table.exchange(name.as_str()).map(|exchange| exchange.record().clone());
     let exchange = |action, name: &ExchangeName| Change::new(action, "exchange", name);

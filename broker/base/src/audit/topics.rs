@@ -10,7 +10,7 @@ use super::{Change, Fields};
 use crate::{config::BrokerConfig, topic_config};
 
 /// A change of the topic with this ID. The ID stands in for a name that this broker does not know.
-pub(crate) fn by_id(action: &'static str, table: &MetaTable, id: TopicId) -> Change {
+pub fn by_id(action: &'static str, table: &MetaTable, id: TopicId) -> Change {
     Change::topic(action, table.topic(id).map_or_else(|| format!("#{id}"), |topic| topic.name.to_string()))
 }
 
@@ -22,11 +22,8 @@ fn fields(partitions: u32, config: &TopicConfig, broker: &BrokerConfig) -> Field
     fields.with_settings(&config.settings).with("partitions", partitions)
 }
 
-pub(crate) fn created(
-    name: &str,
-    (partitions, config): (u32, &TopicConfig),
-    broker: &BrokerConfig,
-) -> Change {
+/// The creation of a topic.
+pub fn created(name: &str, (partitions, config): (u32, &TopicConfig), broker: &BrokerConfig) -> Change {
     Change::topic("create topic", name).with_fields(None, &fields(partitions, config, broker))
 }
 
@@ -67,7 +64,8 @@ pub(crate) fn applied(applied: &TopicApplied, old_claim: Option<&Claim>, broker:
     if applied.done == TopicDone::Undeleted { restored(change) } else { change }
 }
 
-pub(crate) fn claim_of(table: &MetaTable, id: TopicId) -> Option<Claim> {
+/// The claim on a topic, if it has one.
+pub fn claim_of(table: &MetaTable, id: TopicId) -> Option<Claim> {
     table.topic_control(id).and_then(|control| control.claim.clone())
 }
 

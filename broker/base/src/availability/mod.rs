@@ -25,7 +25,7 @@ use self::{
     paths::{PATH_INTERVAL, Paths},
     verdict::{Tracker, Verdict},
 };
-pub(crate) use self::{status::STATUS_TAG, verdict::State};
+pub use self::{status::STATUS_TAG, verdict::State};
 use crate::{
     common::Common,
     error::RequestError,
@@ -48,7 +48,7 @@ const MAX_BARRIERS: usize = 4;
 const BARRIER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Whether this broker can write, and whether its clients should use another one.
-pub(crate) struct Availability {
+pub struct Availability {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,
@@ -64,7 +64,7 @@ pub(crate) struct Availability {
 }
 
 /// Runs until the broker stops.
-pub(crate) async fn run(availability: Arc<Availability>) {
+pub async fn run(availability: Arc<Availability>) {
     let this = &*availability;
     let tasks = this.node.background();
     let routes = tasks.task("relays").on_change(this.router.route_failures()).min_pause(CHECK_INTERVAL);
@@ -91,7 +91,8 @@ pub(crate) async fn run(availability: Arc<Availability>) {
 }
 
 impl Availability {
-    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
+    /// Creates the part. The broker counts as serving at first.
+    pub fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         Self {
             state: watch::Sender::new(State::Serving),
             is_isolated: AtomicBool::new(false),
@@ -106,16 +107,18 @@ impl Availability {
         }
     }
 
-    pub(crate) fn state(&self) -> State {
+    /// The current state.
+    pub fn state(&self) -> State {
         *self.state.borrow()
     }
 
-    pub(crate) fn subscribe(&self) -> watch::Receiver<State> {
+    /// Follows the changes of the state.
+    pub fn subscribe(&self) -> watch::Receiver<State> {
         self.state.subscribe()
     }
 
     /// Fails with `NOT_READY` while clients must use another broker.
-    pub(crate) fn check(&self) -> Result<(), RequestError> {
+    pub fn check(&self) -> Result<(), RequestError> {
         if !self.is_isolated.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -123,17 +126,17 @@ impl Availability {
     }
 
     /// Whether it reaches too few of the bookies that have a session.
-    pub(crate) fn lacks_bookies(&self) -> bool {
+    pub fn lacks_bookies(&self) -> bool {
         self.lacks_bookies.load(Ordering::Relaxed)
     }
 
     /// Whether it has its connections to the bookies, but cannot finish writes that other brokers can.
-    pub(crate) fn is_stalled(&self) -> bool {
+    pub fn is_stalled(&self) -> bool {
         self.is_stalled.load(Ordering::Relaxed)
     }
 
     /// The addresses of the brokers that are reached only through another one.
-    pub(crate) fn relayed(&self) -> Vec<String> {
+    pub fn relayed(&self) -> Vec<String> {
         self.relayed.lock().clone()
     }
 

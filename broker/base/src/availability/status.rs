@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The first byte of these requests among those of [`Service::Statistics`].
-pub(crate) const STATUS_TAG: u8 = 120;
+pub const STATUS_TAG: u8 = 120;
 /// The timeout of a request to another broker, which responds from memory.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The timeout of a request that makes another broker probe bookies. It leaves time for retransmissions.
@@ -57,7 +57,7 @@ declare_requests! {
 
 impl Availability {
     /// Starts another broker's request, which is encoded after [`STATUS_TAG`].
-    pub(crate) fn serve_status<'a>(
+    pub fn serve_status<'a>(
         &'a self,
         ctx: &'a RequestContext,
         request: &[u8],
@@ -122,7 +122,7 @@ impl Availability {
 
     /// The names of the other brokers that run without a session and refuse their clients. One that does not respond cannot be
     /// told from one that has stopped.
-    pub(crate) async fn isolated_brokers(&self) -> Vec<String> {
+    pub async fn isolated_brokers(&self) -> Vec<String> {
         let absent: Vec<_> = {
             let table = self.metadata.mirror().table();
             let brokers = table.members_of(MemberRole::Broker);

@@ -2,7 +2,7 @@
 
 /// Whether a broker can serve its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum State {
+pub enum State {
     /// It serves, or no other broker could do better.
     #[default]
     Serving,
@@ -18,7 +18,7 @@ pub(crate) enum State {
 
 impl State {
     /// Why the broker is not ready.
-    pub(crate) fn problem(self) -> Option<&'static str> {
+    pub fn problem(self) -> Option<&'static str> {
         match self {
             Self::Serving => None,
             Self::WithoutBookies => {
@@ -35,7 +35,7 @@ impl State {
     }
 
     /// Whether clients must use another broker.
-    pub(crate) fn is_isolated(self) -> bool {
+    pub fn is_isolated(self) -> bool {
         matches!(self, Self::WithoutQuorum | Self::WithoutPeers)
     }
 }

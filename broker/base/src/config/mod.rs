@@ -13,7 +13,7 @@ use std::{net::SocketAddr, time::Duration};
 use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_kafka_client::config::{self as sources, SourceConfig};
 use tidemill_runtime::defaults;
-pub(crate) use tidemill_types::member::parse_endpoint;
+pub use tidemill_types::member::parse_endpoint;
 use tidemill_types::{Endpoint, ErrorCode, Replication, erasure::ErasureTime};
 
 pub use self::{auth_mode::AuthMode, console::ConsoleMode};
@@ -299,12 +299,13 @@ impl Default for BrokerConfig {
 }
 
 impl BrokerConfig {
-    pub(crate) fn erasure(&self) -> Option<ErasureTime> {
+    /// The erasure time, if one is set.
+    pub fn erasure(&self) -> Option<ErasureTime> {
         ErasureTime::from_ms(self.erasure_time_ms)
     }
 
     /// The time between two catalogs. An object is deleted only after one, so the erasure time limits it.
-    pub(crate) fn catalog_interval(&self) -> Duration {
+    pub fn catalog_interval(&self) -> Duration {
         ErasureTime::limit(self.erasure(), Duration::from_millis(self.offload_catalog_ms))
     }
 
@@ -388,14 +389,16 @@ impl BrokerConfig {
         Ok(())
     }
 
-    pub(crate) fn endpoint(&self, bound: SocketAddr) -> Endpoint {
+    /// The advertised address, or else `bound`.
+    pub fn endpoint(&self, bound: SocketAddr) -> Endpoint {
         self.advertise
             .as_deref()
             .and_then(parse_endpoint)
             .unwrap_or_else(|| Endpoint { host: bound.ip().to_string(), port: bound.port() })
     }
 
-    pub(crate) fn produce_wait(&self) -> Duration {
+    /// `produce_wait_ms` as a duration.
+    pub fn produce_wait(&self) -> Duration {
         Duration::from_millis(self.produce_wait_ms)
     }
 
@@ -403,12 +406,13 @@ impl BrokerConfig {
         Duration::from_millis(self.drain_deadline_ms)
     }
 
-    pub(crate) fn connection_renewal(&self) -> Option<Duration> {
+    /// `None` if connections are never renewed.
+    pub fn connection_renewal(&self) -> Option<Duration> {
         (self.connection_renewal_ms > 0).then(|| Duration::from_millis(self.connection_renewal_ms))
     }
 
     /// Clamps what a topic asks for to what this cluster can hold.
-    pub(crate) fn clamp(&self, asked: Replication) -> Replication {
+    pub fn clamp(&self, asked: Replication) -> Replication {
         let copies = self.max_copies.map_or(asked.copies, |max| asked.copies.min(max.max(1)));
         Replication { copies, ack_quorum: asked.ack_quorum.min(copies) }
     }

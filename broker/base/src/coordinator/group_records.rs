@@ -81,7 +81,7 @@ fn batch(records: &[Record], now_ms: i64) -> Result<Batch, String> {
 }
 
 /// The records of a stored batch from `from` on.
-pub(crate) fn read(stored: &StoredBatch, from: i64) -> Result<Vec<Record>, String> {
+pub fn read(stored: &StoredBatch, from: i64) -> Result<Vec<Record>, String> {
     let at = |e: String| format!("batch at offset {}: {e}", stored.base_offset);
     tidemill_record::check_stored(&stored.bytes, &LIMITS).map_err(|e| at(e.to_string()))?;
     let mut out = Vec::new();

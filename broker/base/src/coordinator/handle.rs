@@ -32,7 +32,7 @@ pub(super) enum Stage {
 }
 
 /// One running coordinator.
-pub(crate) struct Handle<M: StateMachine> {
+pub struct Handle<M: StateMachine> {
     /// `None` for a [volatile](super::volatile) coordinator.
     pub(super) log: Option<Arc<PartitionLog>>,
     pub(super) operations: mpsc::Sender<Operation<M, M::Effects>>,
@@ -66,12 +66,12 @@ fn loading(partition: impl std::fmt::Display) -> RequestError {
 
 impl<M: StateMachine> Handle<M> {
     /// Whether it has finished loading.
-    pub(crate) fn is_serving(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         *self.stage.borrow() == Stage::Serving
     }
 
     /// Whether an operation with records would fail with `DISK_FULL`, and make the coordinator load its state again.
-    pub(crate) fn disks_are_full(&self) -> bool {
+    pub fn disks_are_full(&self) -> bool {
         self.log.as_ref().is_some_and(|log| log.disks_are_full())
     }
 
@@ -84,7 +84,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// # Errors
     /// `OUTCOME_UNKNOWN` and `DEADLINE_EXCEEDED` mean that it may have been applied. After other errors it was not.
-    pub(crate) async fn apply<T: Send + 'static>(
+    pub async fn apply<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut M, Now) -> (M::Effects, T) + Send + 'static,
@@ -105,7 +105,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// # Errors
     /// As [`Self::apply`].
-    pub(crate) async fn apply_when<T: Send + 'static>(
+    pub async fn apply_when<T: Send + 'static>(
         &self,
         deadline: Deadline,
         until: BoxFuture<'_, ()>,
@@ -142,7 +142,7 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Queues an operation whose outcome nobody waits for.
-    pub(crate) fn submit(
+    pub fn submit(
         &self,
         operation: impl FnOnce(&mut M, Now) -> M::Effects + Send + 'static,
     ) -> Result<(), RequestError> {
@@ -152,17 +152,17 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Whether both handles lead to the same state in memory.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
+    pub fn is_same(&self, other: &Self) -> bool {
         self.operations.same_channel(&other.operations)
     }
 
     /// Resolves once the coordinator has stopped.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         self.operations.closed().await;
     }
 
     /// Reads the latest state.
-    pub(crate) async fn query<T: Send + 'static>(
+    pub async fn query<T: Send + 'static>(
         &self,
         deadline: Deadline,
         read: impl FnOnce(&M) -> T + Send + 'static,
@@ -172,7 +172,7 @@ impl<M: StateMachine> Handle<M> {
 
     /// Parks a request until `condition` returns a value, and returns that once the state it saw is durable. The condition is
     /// checked on arrival and after every change that touches `key`. Dropping the future withdraws the request.
-    pub(crate) async fn park<T: Send + 'static>(
+    pub async fn park<T: Send + 'static>(
         &self,
         key: <M::Effects as Effects>::Key,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
@@ -187,7 +187,7 @@ impl<M: StateMachine> Handle<M> {
     /// [`Self::park`] that continues after each value, until the receiver is dropped or the coordinator stops. `condition` must
     /// limit the number of values. The first check overtakes the operations that are not applied yet, and does not wait for their
     /// write.
-    pub(crate) fn watch<T: Send + 'static>(
+    pub fn watch<T: Send + 'static>(
         &self,
         key: <M::Effects as Effects>::Key,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
@@ -262,7 +262,7 @@ impl<M, T: Send + 'static, F: FnMut(&M) -> Option<T> + Send> Waiter<M> for Watch
 }
 
 /// All coordinators of one kind on this broker.
-pub(crate) struct Coordinators<M: StateMachine> {
+pub struct Coordinators<M: StateMachine> {
     handles: Opaque<RwLock<HashMap<PartitionId, Handle<M>>>>,
     changed: watch::Sender<()>,
 }
@@ -275,7 +275,7 @@ impl<M: StateMachine> Default for Coordinators<M> {
 
 impl<M: StateMachine> Coordinators<M> {
     /// The coordinator on a log that this broker serves. Waits for it to start and load. `name` names the partition in errors.
-    pub(crate) async fn get(
+    pub async fn get(
         &self,
         log: &PartitionLog,
         name: &str,
@@ -302,12 +302,12 @@ impl<M: StateMachine> Coordinators<M> {
     }
 
     /// Each coordinator with the index of its partition.
-    pub(crate) fn all(&self) -> Vec<(u32, Handle<M>)> {
+    pub fn all(&self) -> Vec<(u32, Handle<M>)> {
         self.handles.read().iter().map(|(id, h)| (id.index, h.clone())).collect()
     }
 
     /// The partitions of the topic `name` whose logs this broker serves, but not their coordinators, each with the reason.
-    pub(crate) fn stopped(
+    pub fn stopped(
         &self,
         metadata: &Metadata,
         ownership: &Ownership,

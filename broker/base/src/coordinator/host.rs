@@ -26,7 +26,7 @@ use crate::{
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// Keeps `coordinators` in step with the partitions of the topic `name`. `empty` creates the state to replay a log into.
-pub(crate) async fn run<M: StateMachine>(
+pub async fn run<M: StateMachine>(
     node: &Node,
     metadata: &Metadata,
     ownership: &Ownership,

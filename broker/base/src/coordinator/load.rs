@@ -13,7 +13,7 @@ const READ_BYTES: usize = 1 << 20;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Why a log was not replayed.
-pub(crate) enum LoadError {
+pub enum LoadError {
     /// The partition moved to another broker.
     NotOwner,
     /// The log is damaged, or was not written by this kind of coordinator.
@@ -26,7 +26,7 @@ pub(super) async fn load(log: &Arc<PartitionLog>, machine: &mut impl StateMachin
 }
 
 /// Passes every batch of the log to `apply`, with the first offset that counts. Returns the number of bytes read.
-pub(crate) async fn replay(
+pub async fn replay(
     log: &Arc<PartitionLog>,
     mut apply: impl FnMut(&StoredBatch, Offset) -> Result<(), String>,
 ) -> Result<u64, LoadError> {

@@ -8,7 +8,7 @@ use tidemill_record::Batch;
 use tidemill_types::Offset;
 
 /// What operations changed: records to append, and the keys whose parked requests must be checked again.
-pub(crate) trait Effects: Default + Send + 'static {
+pub trait Effects: Default + Send + 'static {
     /// What a parked request waits on, such as one member of one group.
     type Key: Eq + Hash + Send + 'static;
 
@@ -26,12 +26,13 @@ pub(crate) trait Effects: Default + Send + 'static {
 }
 
 /// The records of a snapshot's part, in pieces that are created one at a time. No other record comes between them.
-pub(crate) type Pieces<'a, E> = Box<dyn Iterator<Item = E> + Send + 'a>;
+pub type Pieces<'a, E> = Box<dyn Iterator<Item = E> + Send + 'a>;
 
 /// The state of one partition of an internal topic. No method blocks or does I/O.
 ///
 /// Replaying the records of all effects so far must rebuild the durable part of the state.
-pub(crate) trait StateMachine: Send + 'static {
+pub trait StateMachine: Send + 'static {
+    /// What its operations change.
     type Effects: Effects;
     /// Where a snapshot continues.
     type Cursor: Send;

@@ -13,25 +13,25 @@ use super::{
 };
 
 /// The time of every operation.
-pub(crate) const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 1_700_000_000_000, jump: None };
+pub const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 1_700_000_000_000, jump: None };
 /// A request that needs more entries than this is in a loop.
 const MAX_ENTRIES: usize = 100;
 
 /// It has no log and no ticks, and never calls [`StateMachine::durable`], so no background task starts.
-pub(crate) struct Stepped<M: StateMachine> {
+pub struct Stepped<M: StateMachine> {
     inbox: Inbox<M, M::Effects>,
     polls: mpsc::Receiver<Operation<M, M::Effects>>,
 }
 
 /// An entry that is applied, but not durable yet.
-pub(crate) struct PendingEntry {
+pub struct PendingEntry {
     writes: usize,
     replies: Vec<Reply>,
 }
 
 impl PendingEntry {
     /// Sends its responses, and returns the number of writes to the log that it takes.
-    pub(crate) fn finish(self) -> usize {
+    pub fn finish(self) -> usize {
         for reply in self.replies {
             reply(None);
         }
@@ -40,7 +40,8 @@ impl PendingEntry {
 }
 
 impl<M: StateMachine> Stepped<M> {
-    pub(crate) fn new() -> (Self, Handle<M>) {
+    /// The coordinator, and the handle that queues operations for it.
+    pub fn new() -> (Self, Handle<M>) {
         let (operations, queue) = mpsc::channel(QUEUE);
         let (polls, waiting_polls) = mpsc::channel(QUEUE);
         let stage = watch::channel(Stage::Serving).1;
@@ -49,7 +50,7 @@ impl<M: StateMachine> Stepped<M> {
     }
 
     /// Applies the queued operations as one entry.
-    pub(crate) fn apply(&mut self, machine: &mut M) -> PendingEntry {
+    pub fn apply(&mut self, machine: &mut M) -> PendingEntry {
         let mut entry = self.inbox.run_some(&mut 1, machine, || NOW).expect("an operation is queued");
         self.inbox.resume(&mut entry, machine, || NOW);
         self.inbox.wake(&mut entry, machine);
@@ -57,7 +58,7 @@ impl<M: StateMachine> Stepped<M> {
     }
 
     /// Checks the queued polls, and applies no operation.
-    pub(crate) fn answer_polls(&mut self, machine: &mut M) {
+    pub fn answer_polls(&mut self, machine: &mut M) {
         let mut entry = Entry::<M::Effects>::default();
         while let Ok(poll) = self.polls.try_recv() {
             self.inbox.add(poll, &mut entry, machine, NOW);
@@ -68,11 +69,7 @@ impl<M: StateMachine> Stepped<M> {
     }
 
     /// Finishes entries until `request` has its response or no operation is queued. Also returns the number of writes.
-    pub(crate) fn run<F: Future + Unpin>(
-        &mut self,
-        machine: &mut M,
-        request: &mut F,
-    ) -> (Option<F::Output>, usize) {
+    pub fn run<F: Future + Unpin>(&mut self, machine: &mut M, request: &mut F) -> (Option<F::Output>, usize) {
         let mut writes = 0;
         for _ in 0..MAX_ENTRIES {
             let response = (&mut *request).now_or_never();

@@ -9,7 +9,7 @@ use super::machine::Effects;
 use crate::limits;
 
 /// The limits of a batch of the transactions topic.
-pub(crate) const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+pub const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// A batch takes no further record once it has this many bytes.
 const BATCH_BYTES: usize = 2 << 20;
 

@@ -15,12 +15,13 @@ use super::{
 };
 
 /// Receives the operations of its handle. They wait until it runs.
-pub(crate) struct Volatile<M: StateMachine> {
+pub struct Volatile<M: StateMachine> {
     inbox: Inbox<M, M::Effects>,
 }
 
 impl<M: StateMachine> Volatile<M> {
-    pub(crate) fn new() -> (Self, Handle<M>) {
+    /// The coordinator, and the handle that queues operations for it.
+    pub fn new() -> (Self, Handle<M>) {
         let (operations, queue) = mpsc::channel(QUEUE);
         let stage = watch::channel(Stage::Serving).1;
         // Without a log there is no write for a poll to overtake.
@@ -31,7 +32,7 @@ impl<M: StateMachine> Volatile<M> {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(mut self, mut machine: M, clock: &dyn Clock) {
+    pub async fn run(mut self, mut machine: M, clock: &dyn Clock) {
         let mut ticks = Ticks::new();
         let mut swept = Instant::now();
         loop {

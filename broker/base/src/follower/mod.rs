@@ -19,14 +19,16 @@ use tokio::{sync::watch, time::Instant};
 use crate::{deadline::Deadline, error::RequestError};
 
 /// What differs between the tables.
-pub(crate) trait Table: Send + Sync {
+pub trait Table: Send + Sync {
     /// What the broker keeps of the table.
     type Copy: Default + Send + Sync;
+    /// The table's name in the quorum's announcements.
     const ID: FollowedTable;
     /// Its name in errors, and that of its background task.
     const NAME: &'static str;
     /// The time between polls, which is also the least time between the reads that announcements cause.
     const INTERVAL: Duration = Duration::from_secs(1);
+    /// The longest wait for one page.
     const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
     /// Reads the table with [`read_pages`], and changes `copy` if it differs. Calls never overlap, but can be cancelled.
@@ -37,15 +39,17 @@ pub(crate) trait Table: Send + Sync {
 }
 
 /// What follows a page.
-pub(crate) enum Page {
+pub enum Page {
+    /// The query for the next page.
     Next(ControlQuery),
+    /// This page was the last.
     Last,
     /// The response is not a page of this table.
     Unexpected,
 }
 
 /// Sends `query` and the queries that `apply` returns, until the last page.
-pub(crate) async fn read_pages<T: Table>(
+pub async fn read_pages<T: Table>(
     quorum: &MetaClient,
     mut query: ControlQuery,
     mut apply: impl FnMut(ControlAnswer) -> Page + Send,
@@ -70,7 +74,7 @@ struct Read {
 }
 
 /// Keeps the copy of a [`Table`] current.
-pub(crate) struct Follower<T: Table> {
+pub struct Follower<T: Table> {
     pub(crate) table: T,
     copy: watch::Sender<T::Copy>,
     /// When the latest successful read began.
@@ -80,17 +84,18 @@ pub(crate) struct Follower<T: Table> {
 }
 
 impl<T: Table> Follower<T> {
-    pub(crate) fn new(table: T) -> Self {
+    /// Starts with an empty copy.
+    pub fn new(table: T) -> Self {
         Self { table, copy: Default::default(), current_at: Mutex::default(), last_read: Default::default() }
     }
 
     /// The table as it was last read. It cannot show that something is absent. Hold it briefly, because updates wait for it.
-    pub(crate) fn cached(&self) -> watch::Ref<'_, T::Copy> {
+    pub fn cached(&self) -> watch::Ref<'_, T::Copy> {
         self.copy.borrow()
     }
 
     /// Wakes whenever the copy has changed.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<T::Copy> {
+    pub fn subscribe(&self) -> watch::Receiver<T::Copy> {
         self.copy.subscribe()
     }
 
@@ -136,7 +141,7 @@ impl<T: Table> Follower<T> {
     }
 
     /// Follows the table until the broker stops.
-    pub(crate) fn run<'a>(&'a self, background: &Background, quorum: &MetaClient) -> BoxFuture<'a, ()> {
+    pub fn run<'a>(&'a self, background: &Background, quorum: &MetaClient) -> BoxFuture<'a, ()> {
         self.follow(background, quorum.table_version(T::ID))
     }
 

@@ -8,15 +8,15 @@ use tidemill_types::usage::Usage;
 
 /// The open connections and the limit of each listener, by its name.
 #[derive(Debug, Default)]
-pub(crate) struct ConnectionCounts(Mutex<BTreeMap<&'static str, (Gauge, usize)>>);
+pub struct ConnectionCounts(Mutex<BTreeMap<&'static str, (Gauge, usize)>>);
 
 impl ConnectionCounts {
-    pub(crate) fn add(&self, listener: &'static str, open: Gauge, limit: usize) {
+    pub fn add(&self, listener: &'static str, open: Gauge, limit: usize) {
         self.0.lock().insert(listener, (open, limit));
     }
 
     /// The listeners that are near their limit.
-    pub(crate) fn near_limit(&self) -> Vec<(&'static str, Usage)> {
+    pub fn near_limit(&self) -> Vec<(&'static str, Usage)> {
         let mut found = Vec::new();
         for (name, (open, limit)) in &*self.0.lock() {
             let usage = Usage::count("connections", u64::try_from(open.get()).unwrap_or(0), *limit as u64);

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 pub use tidemill_memory::Charge;
-pub(crate) use tidemill_memory::{Direction, Holder, Pool, Share};
+pub use tidemill_memory::{Direction, Holder, Pool, Share};
 use tidemill_partition_log::LogMemory;
 
+pub(crate) use self::connections::ConnectionCounts;
 pub use self::table::{budget_within, max_resident_bytes};
-pub(crate) use self::{connections::ConnectionCounts, records::record_bytes, table::Pools};
+pub use self::{records::record_bytes, table::Pools};
 use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
 
 /// The memory of a partition log with an open ledger, without its records.
@@ -58,11 +59,12 @@ impl Memory {
     }
 
     /// Connections are limited by their number as well as by their memory.
-    pub(crate) fn connection_counts(&self) -> &ConnectionCounts {
+    pub fn connection_counts(&self) -> &ConnectionCounts {
         &self.connection_counts
     }
 
-    pub(crate) fn pools(&self) -> &Pools {
+    /// The pools of this broker.
+    pub fn pools(&self) -> &Pools {
         &self.pools
     }
 
@@ -72,7 +74,8 @@ impl Memory {
         self.pools.writes.budget_locks()
     }
 
-    pub(crate) fn for_logs(&self) -> LogMemory {
+    /// The pools that the partition logs use.
+    pub fn for_logs(&self) -> LogMemory {
         let pools = &self.pools;
         LogMemory {
             in_flight: pools.writes.clone(),
@@ -86,7 +89,7 @@ impl Memory {
     }
 
     /// Returns the size of the cache of blocks from the bucket, and takes it from the budget unless it has memory of its own.
-    pub(crate) fn take_bucket_cache(&self, config: &BrokerConfig) -> u64 {
+    pub fn take_bucket_cache(&self, config: &BrokerConfig) -> u64 {
         if config.offload_cache_bytes > 0 {
             return config.offload_cache_bytes;
         }
@@ -95,20 +98,20 @@ impl Memory {
     }
 
     /// Reserves the credit of a produce stream: `wanted` bytes, or fewer if many streams are open.
-    pub(crate) fn stream_credit(&self, wanted: u64) -> Charge {
+    pub fn stream_credit(&self, wanted: u64) -> Charge {
         let (pool, wanted) = (&self.pools.stream_credit, usize::try_from(wanted).unwrap_or(usize::MAX));
         pool.count(None, wanted.min(pool.fair_room(None).max(MIN_STREAM_CREDIT)))
     }
 
     /// Records the `bytes` that the broker keeps for bookies that are behind the ack quorum, and returns their limit.
-    pub(crate) fn fit_bookie_backlog(&self, bytes: u64) -> u64 {
+    pub fn fit_bookie_backlog(&self, bytes: u64) -> u64 {
         let pool = &self.pools.bookie_backlog;
         self.bookie_backlog.lock().set(bytes);
         (bytes + pool.room()).min(pool.capacity()).max(self.min_bookie_backlog)
     }
 
     /// The most memory that the items of one request may take. Beyond the capacity of their pool, the request runs alone.
-    pub(crate) fn max_decoded_bytes(&self) -> usize {
+    pub fn max_decoded_bytes(&self) -> usize {
         usize::try_from(4 * self.pools.decoded.capacity()).unwrap_or(usize::MAX)
     }
 
@@ -134,7 +137,7 @@ impl Memory {
     }
 
     /// Reserves memory that stays in use until the client has sent or read it.
-    pub(crate) async fn reserve(
+    pub async fn reserve(
         &self,
         pool: &Pool,
         holder: Option<&Holder>,

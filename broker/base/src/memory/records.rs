@@ -7,7 +7,7 @@ const RECORD_OVERHEAD: usize = 192;
 const HEADER_OVERHEAD: usize = 96;
 
 /// The memory of a record with this key and value. `headers` gives the length of each header's name, and its value.
-pub(crate) fn record_bytes<'a>(
+pub fn record_bytes<'a>(
     key: Option<&Bytes>,
     value: Option<&Bytes>,
     headers: impl Iterator<Item = (usize, Option<&'a Bytes>)>,

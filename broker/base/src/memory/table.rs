@@ -42,8 +42,8 @@ macro_rules! pools {
     ($($(#[$doc:meta])* $name:ident: $kind:expr, $guaranteed:expr, $capacity:expr, $per_holder:expr, $set_aside:expr $(, $adjust:expr)?;)*) => {
         /// The pools of a broker.
         #[derive(Debug)]
-        pub(crate) struct Pools {
-            $($(#[$doc])* pub(crate) $name: Pool,)*
+        pub struct Pools {
+            $($(#[$doc])* pub $name: Pool,)*
         }
 
         impl Pools {
@@ -59,7 +59,8 @@ macro_rules! pools {
                 }
             }
 
-            pub(crate) fn all(&self) -> Vec<Pool> {
+            /// Every pool, in the order of the table.
+            pub fn all(&self) -> Vec<Pool> {
                 vec![$(self.$name.clone(),)*]
             }
         }

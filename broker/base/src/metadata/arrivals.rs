@@ -9,7 +9,7 @@ use super::{Metadata, live_brokers};
 
 /// Keeps `newest` at the time when the newest of the other live brokers became live. Those that were live before this broker
 /// started do not count.
-pub(crate) async fn follow(metadata: Arc<Metadata>, newest: watch::Sender<Option<Instant>>) {
+pub async fn follow(metadata: Arc<Metadata>, newest: watch::Sender<Option<Instant>>) {
     let mut changes = metadata.mirror.changed();
     let mut arrivals: BTreeMap<_, _> = other_sessions(&metadata).into_iter().map(|id| (id, None)).collect();
     while changes.changed().await.is_ok() {

@@ -24,7 +24,7 @@ pub(super) struct ControlAudit {
 
 impl Metadata {
     /// A partition as the details of a change name it, such as `orders/0`.
-    pub(crate) fn partition_label(&self, id: PartitionId) -> String {
+    pub fn partition_label(&self, id: PartitionId) -> String {
         format!("{}/{}", self.live_topic_name(id.topic).unwrap_or_else(|| format!("#{}", id.topic)), id.index)
     }
 

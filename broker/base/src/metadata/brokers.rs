@@ -9,13 +9,13 @@ use super::Metadata;
 use crate::{deadline::Deadline, error::RequestError, names::address};
 
 /// The partition's owner, as long as the session that acquired it is live.
-pub(crate) fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Option<&'a Member> {
+pub fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Option<&'a Member> {
     let owner = p.owner?;
     table.member(owner.broker).map(AsRef::as_ref).filter(|m| m.session == Some(owner.session))
 }
 
 /// The brokers that have a session.
-pub(crate) fn live_brokers(table: &MetaTable) -> impl Iterator<Item = &Member> {
+pub fn live_brokers(table: &MetaTable) -> impl Iterator<Item = &Member> {
     table.members_of(MemberRole::Broker).map(AsRef::as_ref).filter(|m: &&Member| m.session.is_some())
 }
 
@@ -26,7 +26,7 @@ fn live_broker_at<'a>(table: &'a MetaTable, at: &str) -> Option<&'a Member> {
 
 impl Metadata {
     /// The address of a partition's live owner, if that is another broker.
-    pub(crate) fn remote_owner(&self, id: PartitionId) -> Option<String> {
+    pub fn remote_owner(&self, id: PartitionId) -> Option<String> {
         let table = self.mirror.table();
         let owner = live_owner(table.partition(id)?, &table)?;
         (owner.id != self.node.member()).then(|| address(&owner.endpoint))
@@ -34,13 +34,13 @@ impl Metadata {
 
     /// Whether the mirror has every binding whose creation has been confirmed. A bind waits for each broker that has a session, so
     /// that holds while the session is valid, and once the mirror has reached its beginning.
-    pub(crate) fn may_route(&self) -> bool {
+    pub fn may_route(&self) -> bool {
         let Some(session) = self.client.session().filter(Session::is_valid_now) else { return false };
         self.mirror.table().member(self.node.member()).is_some_and(|own| own.session == Some(session.id()))
     }
 
     /// Waits until [`Self::may_route`] holds. Returns false if the deadline passes or the broker stops first.
-    pub(crate) async fn wait_until_routing(&self, deadline: Deadline) -> bool {
+    pub async fn wait_until_routing(&self, deadline: Deadline) -> bool {
         let mut renewals = self.client.renewals();
         loop {
             tokio::select! {
@@ -99,12 +99,12 @@ impl Metadata {
     }
 
     /// The addresses of the other brokers that have a session.
-    pub(crate) fn other_brokers(&self) -> Vec<String> {
+    pub fn other_brokers(&self) -> Vec<String> {
         self.named_other_brokers().into_iter().map(|(_, address)| address).collect()
     }
 
     /// Their names and addresses.
-    pub(crate) fn named_other_brokers(&self) -> Vec<(String, String)> {
+    pub fn named_other_brokers(&self) -> Vec<(String, String)> {
         let table = self.mirror.table();
         let others = live_brokers(&table).filter(|m| m.id != self.node.member());
         others.map(|m| (m.name.clone(), address(&m.endpoint))).collect()

@@ -19,7 +19,7 @@ use crate::{
 
 /// What a request takes out of the way of dead letters.
 #[derive(Clone, Copy)]
-pub(crate) enum Removed<'a> {
+pub enum Removed<'a> {
     /// A stored queue.
     Queue(&'a GroupRecord),
     /// The topic with this name, and so the queues that write to it.
@@ -53,7 +53,7 @@ fn route<'a>(
 
 impl Metadata {
     /// The loss of dead letters if a queue's settings change from `old` to `new`, and its exchange routes them only before that.
-    pub(crate) fn route_deletion(&self, old: &Options, new: &Options) -> Option<Deletion> {
+    pub fn route_deletion(&self, old: &Options, new: &Options) -> Option<Deletion> {
         let table = self.mirror.table();
         let exists = |destination: &Destination| exists(&table, destination, None);
         let (before, after) = (route(table.routing(), old, &exists)?, route(table.routing(), new, &exists)?);
@@ -63,7 +63,7 @@ impl Metadata {
     }
 
     /// Asks the gate whether `removed` may go, as far as the dead letters of other queues are concerned.
-    pub(crate) fn permit_removal(
+    pub fn permit_removal(
         &self,
         ctx: &RequestContext,
         action: &str,

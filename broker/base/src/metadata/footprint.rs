@@ -29,12 +29,12 @@ impl Metadata {
     }
 
     /// Refuses to create an object while those that exist use all of their memory. `what` names its kind, in the plural.
-    pub(crate) fn check_memory_for(&self, what: &str) -> Result<(), RequestError> {
+    pub fn check_memory_for(&self, what: &str) -> Result<(), RequestError> {
         self.check_memory(what, 0)
     }
 
     /// Refuses `more` partitions unless each broker has memory for its part of them.
-    pub(crate) fn check_memory_for_partitions(&self, what: &str, more: u64) -> Result<(), RequestError> {
+    pub fn check_memory_for_partitions(&self, what: &str, more: u64) -> Result<(), RequestError> {
         let brokers = self.mirror.table().members_of(MemberRole::Broker).count().max(1);
         self.check_memory(what, more * (PARTITION_BYTES + LOG_BYTES / brokers) as u64)
     }

@@ -19,7 +19,7 @@ use crate::{
 
 /// What goes with a deleted queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
+pub enum Extent {
     /// Its own topic.
     WithTopic,
     /// It may have messages, which its topics then no longer keep for it.
@@ -30,7 +30,7 @@ pub(crate) enum Extent {
 
 /// What a change of settings does to the hold of a restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnHold {
+pub enum OnHold {
     /// A person asks for the change, so it ends the hold if it names every setting that deletes.
     ReleaseIfConfirmed,
     /// A client's declaration or the broker itself makes the change, while nobody watches.
@@ -45,22 +45,18 @@ fn refused(action: &str, consequence: &str, refusal: &Refusal) -> RequestError {
 }
 
 /// Asks the gate. `action` names the request in the error.
-pub(crate) fn permit(action: &str, guard: &Guard, cause: Cause) -> Result<Permit, RequestError> {
+pub fn permit(action: &str, guard: &Guard, cause: Cause) -> Result<Permit, RequestError> {
     guard.permit(cause).map_err(|refusal| refused(action, "", &refusal))
 }
 
 /// Asks the gate about a change that has these `deletions`.
-pub(crate) fn permit_change(
-    action: &str,
-    guard: &Guard,
-    deletions: &[Deletion],
-) -> Result<Permit, RequestError> {
+pub fn permit_change(action: &str, guard: &Guard, deletions: &[Deletion]) -> Result<Permit, RequestError> {
     let refused = |refusal| refused(action, &format!("{}, but ", sentence(deletions)), &refusal);
     guard.permit_change(deletions).map_err(refused)
 }
 
 /// The error for a request that resets the protection of `object` instead of setting it to `false`.
-pub(crate) fn reset_refused(action: &str, object: &Protector) -> RequestError {
+pub fn reset_refused(action: &str, object: &Protector) -> RequestError {
     RequestError::protected(action, &format!("a reset does not lift protection: {}", object.explain()))
 }
 
@@ -75,7 +71,7 @@ fn shown(ctx: Option<&RequestContext>, queue: &GroupName) -> Protector {
 impl Metadata {
     /// What guards the records of a topic that is to have `config`, which may lift its own protection: the topic, or one of its
     /// queues. Without `ctx` it names no queue.
-    pub(crate) fn topic_guard(
+    pub fn topic_guard(
         &self,
         ctx: Option<&RequestContext>,
         topic: &TopicRecord,
@@ -91,7 +87,7 @@ impl Metadata {
     }
 
     /// Asks the gate about a request that deletes records of the topic with this name. `verb` names it, as in "delete".
-    pub(crate) fn permit_on_topic(
+    pub fn permit_on_topic(
         &self,
         ctx: &RequestContext,
         verb: &str,
@@ -106,22 +102,18 @@ impl Metadata {
     }
 
     /// Asks the gate about the deletion of the topic with this name.
-    pub(crate) fn permit_topic_deletion(
-        &self,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<Permit, RequestError> {
+    pub fn permit_topic_deletion(&self, ctx: &RequestContext, name: &str) -> Result<Permit, RequestError> {
         self.permit_on_topic(ctx, "delete", name)
             .and_then(|_| self.permit_removal(ctx, &format!("delete topic {name}"), Removed::Topic(name)))
     }
 
     /// Whether the topic with this name deletes what its queues remove, and is protected.
-    pub(crate) fn protects_queues(&self, topic: &TopicName) -> bool {
+    pub fn protects_queues(&self, topic: &TopicName) -> bool {
         self.mirror.table().topic_by_name(topic).is_some_and(|topic| topic.config.protects_queues())
     }
 
     /// What guards the messages of a queue: the queue itself unless `is_lifted`, or one of its topics.
-    pub(crate) fn queue_guard(&self, queue: &GroupRecord, is_lifted: bool) -> Guard {
+    pub fn queue_guard(&self, queue: &GroupRecord, is_lifted: bool) -> Guard {
         if queue.config.is_protected() && !is_lifted {
             return Guard::of_requests(Some(Protector::Queue(queue.name.clone())));
         }
@@ -130,7 +122,7 @@ impl Metadata {
     }
 
     /// Asks the gate about a request that removes messages of the queue `name`. `verb` names it, as in "purge".
-    pub(crate) fn permit_on_queue(&self, verb: &str, name: &GroupName) -> Result<Permit, RequestError> {
+    pub fn permit_on_queue(&self, verb: &str, name: &GroupName) -> Result<Permit, RequestError> {
         let queue = self.mirror.table().group(name).cloned();
         // A queue's protection covers its own dead letters.
         let owner =
@@ -142,7 +134,7 @@ impl Metadata {
     }
 
     /// [`Self::permit_on_queue`] with current metadata. A temporary queue is never protected, and needs no quorum.
-    pub(crate) async fn current_permit_on_queue(
+    pub async fn current_permit_on_queue(
         &self,
         ctx: &RequestContext,
         verb: &str,
@@ -155,7 +147,7 @@ impl Metadata {
     }
 
     /// A protected topic of the queue that other queues read too. Without this one, it frees what they have settled.
-    pub(crate) fn shared_protected_topic(&self, queue: &GroupRecord) -> Option<TopicName> {
+    pub fn shared_protected_topic(&self, queue: &GroupRecord) -> Option<TopicName> {
         let is_shared = |topic: &TopicName| {
             self.readers(topic.as_str())
                 .is_some_and(|all| all.queues().any(|(other, _)| other.name != queue.name))
@@ -165,7 +157,7 @@ impl Metadata {
     }
 
     /// Asks the gate about the deletion of a queue.
-    pub(crate) fn permit_queue_deletion(
+    pub fn permit_queue_deletion(
         &self,
         ctx: &RequestContext,
         queue: &GroupRecord,
@@ -190,7 +182,7 @@ impl Metadata {
 
     /// Asks the gate about the removal of a group's configuration, which may define a queue. It reads the current metadata only
     /// if the mirror has such a queue.
-    pub(crate) async fn permit_group_removal(
+    pub async fn permit_group_removal(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

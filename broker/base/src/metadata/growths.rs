@@ -11,7 +11,7 @@ use super::{Metadata, Topic};
 use crate::{access::RequestContext, api::FetchedPartition, error::RequestError};
 
 /// The refusal of new records that were routed over too few partitions.
-pub(crate) fn outdated(topic: &Topic) -> RequestError {
+pub fn outdated(topic: &Topic) -> RequestError {
     let why = format!(
         "topic {} has gained partitions, so route the records again; nothing was written",
         topic.name
@@ -20,7 +20,8 @@ pub(crate) fn outdated(topic: &Topic) -> RequestError {
 }
 
 impl Metadata {
-    pub(crate) fn with_growths<T>(&self, topic: TopicId, read: impl FnOnce(&Growths) -> T) -> T {
+    /// Reads a topic's growths under the mirror's lock. An unknown topic has none.
+    pub fn with_growths<T>(&self, topic: TopicId, read: impl FnOnce(&Growths) -> T) -> T {
         let table = self.mirror.table();
         read(table.topic_control(topic).map_or(&Growths::default(), |control| &control.growths))
     }
@@ -31,7 +32,7 @@ impl Metadata {
     /// # Errors
     /// `NOT_READY` until every partition has its mark for this count.
     #[inline]
-    pub(crate) fn submit_routed<T>(
+    pub fn submit_routed<T>(
         &self,
         topic: &Topic,
         count: u32,
@@ -53,11 +54,7 @@ impl Metadata {
     }
 
     /// The topic with the count over which its refused records are routed next.
-    pub(crate) async fn after_growth(
-        &self,
-        ctx: &RequestContext,
-        topic: &Topic,
-    ) -> Result<Topic, RequestError> {
+    pub async fn after_growth(&self, ctx: &RequestContext, topic: &Topic) -> Result<Topic, RequestError> {
         let next = || self.with_growths(topic.id, |growths| growths.next_count(topic.count.get()));
         if next().is_none() {
             self.refresh_metadata(&ctx.elevated()).await?;
@@ -76,7 +73,7 @@ impl Metadata {
     }
 
     /// Sets `grown_to`. Call it after the partitions were read, so that it covers every growth that precedes their records.
-    pub(crate) fn note_growths(&self, partitions: &mut [FetchedPartition]) {
+    pub fn note_growths(&self, partitions: &mut [FetchedPartition]) {
         let table = self.mirror.table();
         if table.marked_topics().is_empty() {
             return;

@@ -7,18 +7,20 @@ use crate::{deadline::Deadline, error::RequestError, limits, names::topic_name};
 
 /// A topic for coordinators. Retention removes nothing from it, and its partition count never changes, because what it holds
 /// would move to other coordinators.
-pub(crate) struct InternalTopic {
-    pub(crate) name: &'static str,
+pub struct InternalTopic {
+    /// The topic's name.
+    pub name: &'static str,
     /// The size at which its ledgers roll.
-    pub(crate) roll_bytes: u64,
-    pub(crate) cleanup: CleanupPolicy,
+    pub roll_bytes: u64,
+    /// The cleanup policy with which it is created.
+    pub cleanup: CleanupPolicy,
     /// The policy that it has if it was created before `cleanup` existed. A rebuild recognises the topic by either.
-    pub(crate) older_cleanup: Option<CleanupPolicy>,
+    pub older_cleanup: Option<CleanupPolicy>,
 }
 
 impl InternalTopic {
     /// The configuration that it is created with.
-    pub(crate) fn config(&self, policy: CleanupPolicy, replication: Replication) -> TopicConfig {
+    pub fn config(&self, policy: CleanupPolicy, replication: Replication) -> TopicConfig {
         TopicConfig {
             replication,
             retention_ms: i64::try_from(limits::MAX_MS).ok(),
@@ -31,14 +33,14 @@ impl InternalTopic {
     }
 
     /// The error of a request that came too early.
-    pub(crate) fn being_created(&self) -> RequestError {
+    pub fn being_created(&self) -> RequestError {
         RequestError::not_ready(&format!("topic {} is being created", self.name))
     }
 }
 
 impl Metadata {
     /// Returns an internal topic. The first broker that needs it creates it.
-    pub(crate) async fn get_or_create(
+    pub async fn get_or_create(
         &self,
         topic: &InternalTopic,
         deadline: Deadline,

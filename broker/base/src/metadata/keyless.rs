@@ -47,7 +47,7 @@ impl Metadata {
     /// the topic does not route by zone.
     ///
     /// The result differs between brokers and changes with the owners, so a retry that must be recognised cannot ask again.
-    pub(crate) fn local_partition(&self, topic: &Topic, turn: u64) -> Option<u32> {
+    pub fn local_partition(&self, topic: &Topic, turn: u64) -> Option<u32> {
         let zone = self.node.config().zone.as_str();
         if zone.is_empty() {
             return None;

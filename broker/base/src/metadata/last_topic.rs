@@ -5,12 +5,12 @@ use crate::error::RequestError;
 
 /// The topic of a request's previous partition. Replace it after a wait, because the topic or the grant may have changed.
 #[derive(Default)]
-pub(crate) struct LastTopic(Option<Topic>);
+pub struct LastTopic(Option<Topic>);
 
 impl LastTopic {
     /// The topic called `name`. Unless it is the previous one, `resolve` must check the grant and look it up. A failure is not
     /// remembered, so each refusal is audited.
-    pub(crate) fn get(
+    pub fn get(
         &mut self,
         name: &str,
         resolve: impl FnOnce() -> Result<Topic, RequestError>,

@@ -19,27 +19,29 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// It may lag behind the quorum. A level never falls while a broker runs.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownLevel(Arc<AtomicU32>);
+pub struct KnownLevel(Arc<AtomicU32>);
 
 impl KnownLevel {
-    pub(crate) fn is_at_least(&self, level: u32) -> bool {
+    /// Whether the cluster is known to have reached `level`.
+    pub fn is_at_least(&self, level: u32) -> bool {
         self.0.load(Relaxed) >= level
     }
 }
 
 impl Metadata {
-    pub(crate) fn level(&self) -> &KnownLevel {
+    /// This broker's copy of the cluster's feature level.
+    pub fn level(&self) -> &KnownLevel {
         &self.level
     }
 
     /// Brings [`Self::level`] up to date.
-    pub(crate) async fn read_level(&self) -> Result<(), MetaError> {
+    pub async fn read_level(&self) -> Result<(), MetaError> {
         self.level.0.fetch_max(self.client.cluster_level().await?, Relaxed);
         Ok(())
     }
 
     /// Returns once the cluster has this release's level.
-    pub(crate) async fn follow_level(self: Arc<Self>) {
+    pub async fn follow_level(self: Arc<Self>) {
         // A new level changes the version of every table, and this one changes least.
         let version = self.client.table_version(FollowedTable::Bucket);
         let task = self.node.background().task("feature level").on_change(version.clone()).every(INTERVAL);

@@ -1,12 +1,12 @@
 //! The cluster's metadata: this broker's mirror of it, and requests to the quorum.
 
-pub(crate) mod arrivals;
+pub mod arrivals;
 mod audit;
 mod brokers;
-pub(crate) mod dead_letter_routes;
+pub mod dead_letter_routes;
 mod footprint;
-pub(crate) mod gate;
-pub(crate) mod growths;
+pub mod gate;
+pub mod growths;
 mod internal;
 mod keyless;
 mod last_topic;
@@ -15,9 +15,9 @@ mod listing;
 mod readers;
 mod replicas;
 mod requests;
-pub(crate) mod retention_floors;
-pub(crate) mod single_replicas;
-pub(crate) mod streams;
+pub mod retention_floors;
+pub mod single_replicas;
+pub mod streams;
 #[cfg(test)]
 mod tests;
 mod topic_ids;
@@ -44,7 +44,7 @@ use crate::{
     node::Node,
 };
 
-pub(crate) use self::{
+pub use self::{
     brokers::{live_brokers, live_owner},
     internal::InternalTopic,
     last_topic::LastTopic,
@@ -75,7 +75,8 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    pub(crate) fn new(node: Arc<Node>, client: MetaClient) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, client: MetaClient) -> Self {
         Self {
             mirror: client.view(),
             objects: Mutex::new(node.pools().objects.empty(None)),
@@ -89,12 +90,13 @@ impl Metadata {
         }
     }
 
-    pub(crate) fn client(&self) -> &MetaClient {
+    /// The client of the quorum.
+    pub fn client(&self) -> &MetaClient {
         &self.client
     }
 
     /// Learns whether the metadata was rebuilt. No broker runs during a restore, so once at the start is enough.
-    pub(crate) async fn read_restore_time(&self) -> Result<(), MetaError> {
+    pub async fn read_restore_time(&self) -> Result<(), MetaError> {
         if let Some(rebuild) = self.client.rebuild_status().await?.record {
             self.restored_ms.get_or_init(|| rebuild.started_ms);
             self.was_rebuilding.store(rebuild.report.is_none(), Relaxed);
@@ -121,17 +123,17 @@ impl Metadata {
 
     /// What is added to a revision before it is stored in a topic. Revisions start again in a restored quorum, and topics outlive
     /// that. No quorum applies 1,024 commands per millisecond, so the sums keep rising, and those below the offset are older.
-    pub(crate) fn revision_offset(&self) -> u64 {
+    pub fn revision_offset(&self) -> u64 {
         self.restored_ms.get().map_or(0, |ms| ms.unsigned_abs() << 10)
     }
 
     /// It may lag behind the quorum.
-    pub(crate) fn mirror(&self) -> &MetaMirror {
+    pub fn mirror(&self) -> &MetaMirror {
         &self.mirror
     }
 
     /// Waits until this broker knows every metadata change that was made before the call.
-    pub(crate) async fn refresh_metadata(&self, ctx: &RequestContext) -> Result<(), RequestError> {
+    pub async fn refresh_metadata(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         let ctx = ctx.with_deadline(ctx.deadline.at_most(REFRESH_TIMEOUT));
         ctx.principal.charge_work(Work::Lookups(1));
         self.check_rebuilt(&ctx).await?;
@@ -146,7 +148,7 @@ impl Metadata {
     }
 
     /// Waits until `condition` holds for the mirror. Returns false if the wait ends first.
-    pub(crate) async fn wait_until(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
+    pub async fn wait_until(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
         let mut view = self.mirror.changed();
         let wait = async {
             loop {

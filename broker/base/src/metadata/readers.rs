@@ -13,7 +13,7 @@ use tidemill_types::{GroupMode, GroupName, GroupRecord, Revision, TopicRecord};
 use super::Metadata;
 
 /// Whether `queue` got this topic from a user who could not manage it. It then has no effect on the topic or its other users.
-pub(crate) fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
+pub fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
     queue
         .config
         .settings
@@ -22,13 +22,13 @@ pub(crate) fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
 }
 
 /// Whether the default retention of `topic` waits for `queue`, which reads it.
-pub(crate) fn is_awaited(queue: &GroupRecord, topic: &str) -> bool {
+pub fn is_awaited(queue: &GroupRecord, topic: &str) -> bool {
     let unmanaged = queue.config.settings.get(keys::UNMANAGED_TOPICS).unwrap_or_default();
     !queue.is_temporary() && !is_read_only(queue, topic) && unmanaged.split(',').all(|name| name != topic)
 }
 
 /// The names of the topics that a queue reads.
-pub(crate) fn listed(queue: &GroupRecord) -> impl Iterator<Item = &str> {
+pub fn listed(queue: &GroupRecord) -> impl Iterator<Item = &str> {
     // A queue without a list has a topic's name, and that has no comma.
     queue.config.settings.get(keys::TOPICS).unwrap_or(queue.name.as_str()).split(',')
 }
@@ -41,23 +41,23 @@ struct Reader {
 
 /// The queues of one topic in order of name, without those that are [read-only](is_read_only) on it.
 #[derive(Clone, Default)]
-pub(crate) struct Readers(Vec<Arc<Reader>>);
+pub struct Readers(Vec<Arc<Reader>>);
 
 impl Readers {
     /// Each queue with its options.
-    pub(crate) fn queues(&self) -> impl Iterator<Item = (&Arc<GroupRecord>, &Options)> {
+    pub fn queues(&self) -> impl Iterator<Item = (&Arc<GroupRecord>, &Options)> {
         self.0.iter().map(|reader| {
             (&reader.record, reader.options.get_or_init(|| Options::stored(&reader.record.config.settings)))
         })
     }
 
     /// Each queue, without the cost of reading its options.
-    pub(crate) fn records(&self) -> impl Iterator<Item = &GroupRecord> {
+    pub fn records(&self) -> impl Iterator<Item = &GroupRecord> {
         self.0.iter().map(|reader| &*reader.record)
     }
 
     /// Whether one of them is about to be deleted if it is empty.
-    pub(crate) fn pause_writes(&self) -> bool {
+    pub fn pause_writes(&self) -> bool {
         self.0.iter().any(|reader| reader.pauses_writes)
     }
 
@@ -164,12 +164,12 @@ impl ReaderIndex {
 
 impl Metadata {
     /// The queues in the mirror that read the topic with this name, whether or not it exists. `None` if there are none.
-    pub(crate) fn readers(&self, topic: &str) -> Option<Arc<Readers>> {
+    pub fn readers(&self, topic: &str) -> Option<Arc<Readers>> {
         self.reader_index.with(&self.mirror.table(), |index| index.topics.get(topic).cloned())
     }
 
     /// Whether `topic` has the default retention, and a queue for which that waits. `table` is the mirror's.
-    pub(crate) fn waits_for_queues(&self, table: &MetaTable, topic: &TopicRecord) -> bool {
+    pub fn waits_for_queues(&self, table: &MetaTable, topic: &TopicRecord) -> bool {
         let has_queue = |index: &Indexed| {
             let name = topic.name.as_str();
             index
@@ -188,7 +188,7 @@ impl Metadata {
     }
 
     /// The names of these queues, and of those that are read-only on the topic. `table` is the mirror's.
-    pub(crate) fn all_readers(&self, table: &MetaTable, topic: &str) -> Vec<GroupName> {
+    pub fn all_readers(&self, table: &MetaTable, topic: &str) -> Vec<GroupName> {
         self.reader_index.with(table, |index| index.all_readers(topic))
     }
 }

@@ -7,7 +7,7 @@ use super::Metadata;
 impl Metadata {
     /// The replicas that new ledgers get for `asked`. A bookie that is only down or full still counts, because that passes and the
     /// health check reports it.
-    pub(crate) fn available_replicas(&self, asked: Replication) -> u8 {
+    pub fn available_replicas(&self, asked: Replication) -> u8 {
         let table = self.mirror.table();
         let bookies = table.members_of(MemberRole::Bookie);
         let usable = bookies.filter(|bookie| matches!(bookie.state, BookieState::Rw | BookieState::Ro));

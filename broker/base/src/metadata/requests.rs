@@ -23,7 +23,7 @@ use crate::{
 
 impl<T: Table> Follower<T> {
     /// Waits until the copy has every change that was acknowledged before this call.
-    pub(crate) async fn catch_up(&self, ctx: &RequestContext) -> Result<(), RequestError> {
+    pub async fn catch_up(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
         let refresh = self.refresh(Instant::now(), Duration::ZERO);
         ctx.deadline.bound(refresh).await?
@@ -31,7 +31,7 @@ impl<T: Table> Follower<T> {
 }
 
 /// Waits for the quorum's response to a change. After the deadline its outcome is unknown. `action` names it in errors.
-pub(crate) async fn await_decision<T>(
+pub async fn await_decision<T>(
     ctx: &RequestContext,
     action: &str,
     sent: BoxFuture<'_, Result<T, MetaError>>,
@@ -42,14 +42,14 @@ pub(crate) async fn await_decision<T>(
 
 impl Metadata {
     /// A linearizable read.
-    pub(crate) async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
+    pub async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
         let read = ctx.deadline.bound(self.client.read(&query)).await?;
         read.map(|(answer, _)| answer).map_err(|e| RequestError::quorum("read the metadata", &e))
     }
 
     /// A topic as the quorum has it now. The local mirror may lag.
-    pub(crate) async fn current_topic(
+    pub async fn current_topic(
         &self,
         ctx: &RequestContext,
         name: &TopicName,
@@ -62,7 +62,7 @@ impl Metadata {
     }
 
     /// The cluster's feature level as the quorum has it now.
-    pub(crate) async fn feature_level(&self, ctx: &RequestContext) -> Result<u32, RequestError> {
+    pub async fn feature_level(&self, ctx: &RequestContext) -> Result<u32, RequestError> {
         match self.read(ctx, Query::Cluster).await? {
             Answer::Cluster(info) => Ok(info.feature_level),
             _ => Err(RequestError::unexpected_response("read the feature level")),
@@ -70,7 +70,7 @@ impl Metadata {
     }
 
     /// Proposes a command and leaves a rejection to the caller. `action` names it in errors.
-    pub(crate) async fn try_propose(
+    pub async fn try_propose(
         &self,
         ctx: &RequestContext,
         action: &str,
@@ -82,7 +82,7 @@ impl Metadata {
     }
 
     /// Proposes a command; a rejection is an error.
-    pub(crate) async fn propose(
+    pub async fn propose(
         &self,
         ctx: &RequestContext,
         action: &str,
@@ -92,7 +92,7 @@ impl Metadata {
     }
 
     /// Proposes a control command. The quorum checks the request's operator epoch when it applies the command.
-    pub(crate) async fn control(
+    pub async fn control(
         &self,
         ctx: &RequestContext,
         action: &str,
@@ -106,7 +106,7 @@ impl Metadata {
     }
 
     /// [`Self::control`], or with `dry_run` the reply that it would get now.
-    pub(crate) async fn control_or_dry_run(
+    pub async fn control_or_dry_run(
         &self,
         ctx: &RequestContext,
         action: &str,
@@ -124,7 +124,7 @@ impl Metadata {
     }
 
     /// A linearizable read of claims, tombstones or the operator epoch.
-    pub(crate) async fn control_query(
+    pub async fn control_query(
         &self,
         ctx: &RequestContext,
         action: &str,
@@ -139,17 +139,14 @@ impl Metadata {
     }
 
     /// Counts the ledgers that lack replicas. The leader visits every ledger for it.
-    pub(crate) async fn replicas(
-        &self,
-        ctx: &RequestContext,
-    ) -> Result<(ReplicaCount, Revision), RequestError> {
+    pub async fn replicas(&self, ctx: &RequestContext) -> Result<(ReplicaCount, Revision), RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
         let count = ctx.deadline.bound(self.client.replicas()).await?;
         count.map_err(|e| RequestError::quorum("count the replicas", &e))
     }
 
     /// Authorizes an administrative request, and rejects it if it carries an operator epoch that is not the current one.
-    pub(crate) async fn admit_admin(
+    pub async fn admit_admin(
         &self,
         ctx: &RequestContext,
         permission: Permission,

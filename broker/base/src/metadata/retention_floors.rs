@@ -17,17 +17,18 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const QUEUE_FLOOR_KEY: &str = "internal.retention.floor.ms";
 
 /// The least default retention of the topics that a queue protects, in ms.
-pub(crate) fn queue_floor_ms(config: &GroupConfig) -> Option<u64> {
+pub fn queue_floor_ms(config: &GroupConfig) -> Option<u64> {
     config.settings.parse(QUEUE_FLOOR_KEY).filter(|_| config.is_protected())
 }
 
 /// Raises the floor of a protected queue to `default_ms`, and removes that of any other.
-pub(crate) fn set_queue_floor(config: &mut GroupConfig, default_ms: u64) {
+pub fn set_queue_floor(config: &mut GroupConfig, default_ms: u64) {
     let floor_ms = config.is_protected().then(|| queue_floor_ms(config).unwrap_or(0).max(default_ms));
     config.settings.set(QUEUE_FLOOR_KEY, floor_ms.map(|ms| ms.to_string()));
 }
 
-pub(crate) async fn run(metadata: Arc<Metadata>) {
+/// Stores the missing retentions whenever the metadata changes, until the broker stops.
+pub async fn run(metadata: Arc<Metadata>) {
     let task = metadata.node.background().task("retention floors");
     let task = task.on_change(metadata.mirror().changed()).min_pause(PAUSE);
     task.run_with(&*metadata, |metadata| Box::pin(round(metadata))).await;

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns at once unless a topic has a single replica that nobody chose, although this broker's `max-copies` allows more.
-pub(crate) async fn run(metadata: Arc<Metadata>) {
+pub async fn run(metadata: Arc<Metadata>) {
     if wanted(&metadata).copies == 1 || unreplicated(&metadata).is_empty() {
         return;
     }

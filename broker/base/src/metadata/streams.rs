@@ -1,6 +1,6 @@
 //! The annotations that make a topic a stream.
 
-pub(crate) use crate::topic_settings::{STREAM_KEY, is_stream};
+pub use crate::topic_settings::{STREAM_KEY, is_stream};
 
 /// The settings of a stream's declaration follow this prefix.
-pub(crate) const STREAM_SETTING: &str = "annotation.stream.";
+pub const STREAM_SETTING: &str = "annotation.stream.";

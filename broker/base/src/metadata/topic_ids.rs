@@ -12,7 +12,7 @@ use crate::{
 
 impl Metadata {
     /// Checks `read` on the topic of each partition. A denial names only a topic that the caller may describe.
-    pub(crate) fn authorize_partitions(
+    pub fn authorize_partitions(
         &self,
         ctx: &RequestContext,
         partitions: impl Iterator<Item = PartitionId>,
@@ -39,7 +39,7 @@ impl Metadata {
     }
 
     /// Whether a response may mention the topic. A purged topic has no name to reveal.
-    pub(crate) fn shows_topic(&self, ctx: &RequestContext, id: TopicId) -> bool {
+    pub fn shows_topic(&self, ctx: &RequestContext, id: TopicId) -> bool {
         !ctx.principal.is_user()
             || self.topic_name_of(id).is_none_or(|name| may_describe(ctx, Resource::Topic(&name)))
     }

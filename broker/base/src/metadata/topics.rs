@@ -18,31 +18,34 @@ use crate::{
 
 /// What a produce or fetch needs to know of a topic.
 #[derive(Clone, Debug)]
-pub(crate) struct Topic {
-    pub(crate) id: TopicId,
-    pub(crate) name: Arc<str>,
+pub struct Topic {
+    /// The topic's ID.
+    pub id: TopicId,
+    /// The topic's name.
+    pub name: Arc<str>,
     /// Number of partitions.
-    pub(crate) count: NonZeroU32,
+    pub count: NonZeroU32,
     /// Largest batch, bytes.
-    pub(crate) max_batch: usize,
+    pub max_batch: usize,
     /// It is compacted: every record needs a key.
-    pub(crate) compacted: bool,
+    pub compacted: bool,
     /// The broker's time replaces the timestamps of its records.
-    pub(crate) stamps: bool,
+    pub stamps: bool,
     /// Its small batches may be merged for consumers.
-    pub(crate) merges_batches: bool,
+    pub merges_batches: bool,
     /// Its records go by time, size or order.
-    pub(crate) deletes: bool,
+    pub deletes: bool,
     /// The age at which its records are deleted, if there is one.
-    pub(crate) retention_ms: Option<u64>,
+    pub retention_ms: Option<u64>,
     /// That age is the brokers' default, which waits for the topic's queues.
-    pub(crate) has_default_retention: bool,
+    pub has_default_retention: bool,
     /// The settings of the parts of a record that it validates, if there are any.
-    pub(crate) schemas: Option<Arc<[TopicSchema]>>,
+    pub schemas: Option<Arc<[TopicSchema]>>,
 }
 
 impl Topic {
-    pub(crate) fn validated_parts(t: &TopicRecord) -> Option<Arc<[TopicSchema]>> {
+    /// The schemas of the parts of a record that the topic validates, or `None` if it validates nothing.
+    pub fn validated_parts(t: &TopicRecord) -> Option<Arc<[TopicSchema]>> {
         let settings = &t.config.settings;
         settings.get(Part::Value.keys().validation).or_else(|| settings.get(Part::Key.keys().validation))?;
         let parts =
@@ -51,7 +54,8 @@ impl Topic {
         (!parts.is_empty()).then(|| parts.into())
     }
 
-    pub(crate) fn of(t: &TopicRecord, metadata: &Metadata) -> Self {
+    /// Reads the topic's record, and applies this broker's defaults.
+    pub fn of(t: &TopicRecord, metadata: &Metadata) -> Self {
         let max = t.config.max_message_bytes.unwrap_or(metadata.node.config().max_message_bytes);
         Self {
             id: t.id,
@@ -69,14 +73,14 @@ impl Topic {
     }
 
     /// The age at which it deletes a message that `queue` has not settled, if there is one.
-    pub(crate) fn retention_for(&self, queue: &GroupRecord) -> Option<u64> {
+    pub fn retention_for(&self, queue: &GroupRecord) -> Option<u64> {
         let waits = self.has_default_retention && super::is_awaited(queue, &self.name);
         if waits { None } else { self.retention_ms }
     }
 
     /// The topic as a destination of dead letters. Its `max.message.bytes` does not apply to them, because their queue has
     /// accepted them, and either limit can change at any time.
-    pub(crate) fn without_size_limit(self) -> Self {
+    pub fn without_size_limit(self) -> Self {
         Self { max_batch: crate::limits::MAX_PRODUCE_BYTES, ..self }
     }
 
@@ -84,7 +88,7 @@ impl Topic {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC` if the topic was re-created, `NOT_READY` if this broker has not seen that yet.
-    pub(crate) fn with_id(self, expected: Option<TopicId>) -> Result<Self, RequestError> {
+    pub fn with_id(self, expected: Option<TopicId>) -> Result<Self, RequestError> {
         let name = &self.name;
         match expected {
             Some(id) if id < self.id => {
@@ -100,7 +104,7 @@ impl Topic {
     }
 
     /// The ids of all its partitions.
-    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         let topic = self.id;
         (0..self.count.get()).map(move |index| PartitionId { topic, index })
     }
@@ -109,7 +113,7 @@ impl Topic {
     ///
     /// # Errors
     /// `UNKNOWN_PARTITION` with the allowed range.
-    pub(crate) fn partition(&self, index: u32) -> Result<PartitionId, RequestError> {
+    pub fn partition(&self, index: u32) -> Result<PartitionId, RequestError> {
         if index < self.count.get() {
             Ok(PartitionId { topic: self.id, index })
         } else {
@@ -132,18 +136,18 @@ impl Metadata {
     }
 
     /// The name of a topic, also of one that is being deleted.
-    pub(crate) fn topic_name_of(&self, id: TopicId) -> Option<String> {
+    pub fn topic_name_of(&self, id: TopicId) -> Option<String> {
         self.mirror.table().topic(id).map(|t| t.name.to_string())
     }
 
     /// The id of the topic that has this name now.
-    pub(crate) fn topic_id_of(&self, name: &str) -> Option<TopicId> {
+    pub fn topic_id_of(&self, name: &str) -> Option<TopicId> {
         let name = TopicName::new(name).ok()?;
         self.mirror.table().topic_by_name(&name).map(|t| t.id)
     }
 
     /// The name of a topic that still exists.
-    pub(crate) fn live_topic_name(&self, id: TopicId) -> Option<String> {
+    pub fn live_topic_name(&self, id: TopicId) -> Option<String> {
         self.mirror.table().topic(id).filter(|t| !t.deleting).map(|t| t.name.to_string())
     }
 
@@ -151,7 +155,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `INVALID_TOPIC_NAME`, `UNKNOWN_TOPIC`, `TOPIC_TOMBSTONED`.
-    pub(crate) fn topic(&self, name: &str) -> Result<Topic, RequestError> {
+    pub fn topic(&self, name: &str) -> Result<Topic, RequestError> {
         let topic = self.any_topic(name)?;
         if self.mirror.table().is_tombstone(topic.id) {
             return Err(RequestError::tombstoned(name));
@@ -163,7 +167,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `INVALID_TOPIC_NAME`, `UNKNOWN_TOPIC`.
-    pub(crate) fn any_topic(&self, name: &str) -> Result<Topic, RequestError> {
+    pub fn any_topic(&self, name: &str) -> Result<Topic, RequestError> {
         let valid = topic_name(name)?;
         let table = self.mirror.table();
         table
@@ -176,14 +180,14 @@ impl Metadata {
     ///
     /// # Errors
     /// As [`Self::topic`]; `INVALID_TOPIC_NAME` for an internal topic.
-    pub(crate) fn client_topic(&self, name: &str) -> Result<Topic, RequestError> {
+    pub fn client_topic(&self, name: &str) -> Result<Topic, RequestError> {
         user_topic_name("topic", name)?;
         self.topic(name)
     }
 
     /// Fails with `TOPIC_READ_ONLY` if this broker knows that the topic refuses changes. For a write, only the check in the
     /// partition's log is final. `action` is followed by the topic's name in the error.
-    pub(crate) fn check_writable(&self, action: &str, topic: &Topic) -> Result<(), RequestError> {
+    pub fn check_writable(&self, action: &str, topic: &Topic) -> Result<(), RequestError> {
         let mode = self.mirror.table().topic(topic.id).map(|t| WriteMode::of(&t.config));
         match mode {
             None | Some(WriteMode::Writable) => Ok(()),
@@ -192,7 +196,7 @@ impl Metadata {
     }
 
     /// A topic by name, even if it was created through another broker a moment ago. `field` names it in an error.
-    pub(crate) async fn existing_topic(
+    pub async fn existing_topic(
         &self,
         ctx: &RequestContext,
         field: &str,
@@ -207,6 +211,6 @@ impl Metadata {
 }
 
 /// `topic/index`, for messages.
-pub(crate) fn name_of(topic: &Topic, id: PartitionId) -> String {
+pub fn name_of(topic: &Topic, id: PartitionId) -> String {
     format!("{}/{}", topic.name, id.index)
 }

@@ -13,7 +13,7 @@ use crate::{
 
 /// The way that records take between a client and their storage.
 #[derive(Clone, Copy)]
-pub(crate) enum UsagePath {
+pub enum UsagePath {
     /// The client has chosen this broker for its partitions, so it can be in any zone unless it has named its own.
     Direct,
     /// Through this broker, which stands for the client, and the owner of this partition.
@@ -27,7 +27,7 @@ pub(crate) enum UsagePath {
 impl Metadata {
     /// Counts what the request's client writes or reads. It counts nothing for a forwarded request, or for the broker's own work.
     /// The caller must not hold the mirror's lock.
-    pub(crate) fn usage_meter(
+    pub fn usage_meter(
         &self,
         ctx: &RequestContext,
         place: Place<'_>,
@@ -61,7 +61,7 @@ impl Metadata {
     }
 
     /// Counts the results of a client's fetch from this broker. Adjacent partitions of a topic share a meter.
-    pub(crate) fn count_fetched(
+    pub fn count_fetched(
         &self,
         ctx: &RequestContext,
         partitions: &mut dyn Iterator<Item = &FetchedPartition>,

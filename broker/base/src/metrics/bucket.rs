@@ -15,7 +15,7 @@ use tidemill_offload::{BlockCache, Operation, Store, StoreStats};
 
 /// Reads the store's counters at each scrape. A broker without a bucket has none of these series.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BucketMetrics(Arc<Inner>);
+pub struct BucketMetrics(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -32,20 +32,20 @@ impl BucketMetrics {
         registry.register_collector(Box::new(self.clone()));
     }
 
-    pub(crate) fn observe(&self, store: &Store, cache: &BlockCache) {
+    pub fn observe(&self, store: &Store, cache: &BlockCache) {
         self.0.observed.get_or_init(|| (store.stats().clone(), cache.clone()));
     }
 
-    pub(crate) fn note_uploads(&self, fail: bool) {
+    pub fn note_uploads(&self, fail: bool) {
         self.0.uploads_fail.store(fail, Relaxed);
     }
 
-    pub(crate) fn note_recovery(&self, status: &tidemill_proto::v1::OffloadStatus) {
+    pub fn note_recovery(&self, status: &tidemill_proto::v1::OffloadStatus) {
         self.0.recovery_point_ms.store(status.recovery_point_ms, Relaxed);
         self.0.recovery_stalled.store(status.recovery_point_stalled, Relaxed);
     }
 
-    pub(crate) fn note(&self, healthy: bool, catalog_ms: i64) {
+    pub fn note(&self, healthy: bool, catalog_ms: i64) {
         self.0.healthy.store(healthy, Relaxed);
         self.0.catalog_ms.store(catalog_ms, Relaxed);
     }

@@ -7,7 +7,7 @@ use tidemill_runtime::Metrics;
 use crate::config::BrokerConfig;
 
 /// Reports when they expire.
-pub(crate) fn watch(config: &BrokerConfig, metrics: &Metrics) {
+pub fn watch(config: &BrokerConfig, metrics: &Metrics) {
     for file in files(config) {
         metrics.watch_certificates(file);
     }

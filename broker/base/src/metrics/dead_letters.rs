@@ -33,7 +33,7 @@ impl Labels {
 
 declare_metrics! {
     /// The metric. Clones share the values.
-    pub(crate) struct DeadLetterMetrics {
+    pub struct DeadLetterMetrics {
         written: Family<Labels, Counter> => "group_dead_letters",
             "Records that a consumer group has written to a dead-letter topic";
         /// The topics that each group has a series for.
@@ -42,7 +42,7 @@ declare_metrics! {
 }
 
 impl DeadLetterMetrics {
-    pub(crate) fn count(&self, group: &GroupName, topic: &str) {
+    pub fn count(&self, group: &GroupName, topic: &str) {
         let mut topics = self.topics.lock();
         if !topics.get(group).is_some_and(|known| known.contains(topic)) {
             if topics.values().map(BTreeSet::len).sum::<usize>() >= MAX_SERIES {
@@ -55,17 +55,17 @@ impl DeadLetterMetrics {
     }
 
     /// A group's count for each dead-letter topic.
-    pub(crate) fn of(&self, group: &GroupName) -> BTreeMap<String, u64> {
+    pub fn of(&self, group: &GroupName) -> BTreeMap<String, u64> {
         let topics = self.topics.lock();
         let count = |topic: &str| self.written.get_or_create(&Labels::new(group.as_str(), topic)).get();
         topics.get(group).into_iter().flatten().map(|topic| (topic.clone(), count(topic))).collect()
     }
 
-    pub(crate) fn groups(&self) -> Vec<GroupName> {
+    pub fn groups(&self) -> Vec<GroupName> {
         self.topics.lock().keys().cloned().collect()
     }
 
-    pub(crate) fn forget(&self, group: &GroupName) {
+    pub fn forget(&self, group: &GroupName) {
         let mut topics = self.topics.lock();
         for topic in topics.remove(group).unwrap_or_default() {
             self.written.remove(&Labels::new(group.as_str(), &topic));

@@ -7,15 +7,15 @@
 macro_rules! declare_metrics {
     (
         $(#[$doc:meta])*
-        pub(crate) struct $metrics:ident {$(
+        $struct_vis:vis struct $metrics:ident {$(
             $(#[$field_doc:meta])*
             $vis:vis $field:ident: $type:ty $(= $initial:expr)? $(=> $name:literal $(in $unit:ident)?, $help:literal)?;
         )+}
     ) => {
         $(#[$doc])*
         #[derive(Clone, Debug)]
-        pub(crate) struct $metrics {
-            $($(#[$field_doc])* $vis $field: $type,)+
+        $struct_vis struct $metrics {
+            $($(#[doc = $help])? $(#[$field_doc])* $vis $field: $type,)+
         }
 
         impl Default for $metrics {

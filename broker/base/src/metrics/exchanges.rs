@@ -6,30 +6,31 @@ use super::declare::declare_metrics;
 
 declare_metrics! {
     /// The metrics. Clones share the values.
-    pub(crate) struct ExchangeMetrics {
+    pub struct ExchangeMetrics {
         exchanges: Gauge => "exchanges", "Exchanges in the cluster";
         bindings: Gauge => "bindings", "Bindings in the cluster";
-        pub(crate) confirmed: Counter => "routed_confirmed", "Routed messages whose copies were all stored";
-        pub(crate) unroutable: Counter => "routed_unroutable",
+        pub confirmed: Counter => "routed_confirmed", "Routed messages whose copies were all stored";
+        pub unroutable: Counter => "routed_unroutable",
             "Routed messages that reached no queue or topic";
-        pub(crate) refused: Counter => "routed_refused",
+        pub refused: Counter => "routed_refused",
             "Routed messages of which a copy was refused or failed";
-        pub(crate) copies: Counter => "routed_copies", "Copies of routed messages that were stored";
-        pub(crate) dropped: Counter => "routed_dropped",
+        pub copies: Counter => "routed_copies", "Copies of routed messages that were stored";
+        pub dropped: Counter => "routed_dropped",
             "Messages that were dropped on their way to a queue or topic without an error for their sender";
-        pub(crate) dead_letters_unroutable: Counter => "dead_letters_unroutable",
+        pub dead_letters_unroutable: Counter => "dead_letters_unroutable",
             "Dead letters that were dropped because no destination took them";
-        pub(crate) dead_letter_cycles: Counter => "dead_letter_cycles",
+        pub dead_letter_cycles: Counter => "dead_letter_cycles",
             "Copies of dead letters that were left out to end a cycle";
-        pub(crate) stopped: Gauge => "routes_stopped",
+        pub stopped: Gauge => "routes_stopped",
             "Bindings, alternates and dead-letter routes that are stopped because their owner has lost access";
-        pub(crate) blocked: Gauge => "publishers_blocked",
+        pub blocked: Gauge => "publishers_blocked",
             "Publishers that wait for memory, disk space or a session";
     }
 }
 
 impl ExchangeMetrics {
-    pub(crate) fn set_counts(&self, (exchanges, bindings): (usize, usize)) {
+    /// Sets the numbers of exchanges and of bindings.
+    pub fn set_counts(&self, (exchanges, bindings): (usize, usize)) {
         self.exchanges.set(i64::try_from(exchanges).unwrap_or(i64::MAX));
         self.bindings.set(i64::try_from(bindings).unwrap_or(i64::MAX));
     }

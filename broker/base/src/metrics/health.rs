@@ -9,10 +9,11 @@ use crate::api::{HealthReason, HealthReport};
 
 /// One series for each reason. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct HealthMetrics(Family<[(&'static str, &'static str); 2], Gauge>);
+pub struct HealthMetrics(Family<[(&'static str, &'static str); 2], Gauge>);
 
 impl HealthMetrics {
-    pub(crate) fn show(&self, report: &HealthReport) {
+    /// Sets the gauge of each reason to whether `report` has it.
+    pub fn show(&self, report: &HealthReport) {
         for &reason in HealthReason::ALL {
             let row = reason.row();
             let labels = [("reason", row.name), ("severity", row.severity.label())];
@@ -20,7 +21,8 @@ impl HealthMetrics {
         }
     }
 
-    pub(crate) fn fill(&self, registry: &mut Registry) {
+    /// Registers the gauges, all at 0.
+    pub fn fill(&self, registry: &mut Registry) {
         self.show(&HealthReport::default());
         registry.register("health", "1 while this broker finds the problem or warning", self.0.clone());
     }

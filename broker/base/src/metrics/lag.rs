@@ -15,10 +15,13 @@ use super::declare::declare_metrics;
 
 /// Which partition of which group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, EncodeLabelSet)]
-pub(crate) struct LagLabels {
-    pub(crate) group: String,
-    pub(crate) topic: String,
-    pub(crate) partition: u32,
+pub struct LagLabels {
+    /// The group's name.
+    pub group: String,
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -28,7 +31,7 @@ struct GroupLabel {
 
 declare_metrics! {
     /// The metrics. Clones share the values.
-    pub(crate) struct LagMetrics {
+    pub struct LagMetrics {
         lag: Family<LagLabels, Gauge<i64, AtomicI64>> => "group_lag",
             "Records between a group's committed offset and the end of the partition";
         omitted: Gauge => "group_lag_omitted",
@@ -52,7 +55,7 @@ declare_metrics! {
 
 impl LagMetrics {
     /// Replaces all series.
-    pub(crate) fn replace(&self, now: BTreeMap<LagLabels, i64>, omitted: usize) {
+    pub fn replace(&self, now: BTreeMap<LagLabels, i64>, omitted: usize) {
         let mut exported = self.exported.lock();
         for gone in exported.iter().filter(|l| !now.contains_key(*l)) {
             self.lag.remove(gone);
@@ -65,7 +68,7 @@ impl LagMetrics {
     }
 
     /// Replaces the expiring records and the total of lost records of all groups that have any.
-    pub(crate) fn replace_losses(&self, expiring: BTreeMap<String, u64>, lost: BTreeMap<String, u64>) {
+    pub fn replace_losses(&self, expiring: BTreeMap<String, u64>, lost: BTreeMap<String, u64>) {
         let mut exported = self.overtaken_groups.lock();
         for group in exported.iter() {
             let label = GroupLabel { group: group.clone() };
@@ -89,7 +92,7 @@ impl LagMetrics {
     }
 
     /// Replaces the groups and queues that are paused.
-    pub(crate) fn replace_paused(&self, now: BTreeSet<String>) {
+    pub fn replace_paused(&self, now: BTreeSet<String>) {
         let mut exported = self.paused_groups.lock();
         for gone in exported.difference(&now) {
             self.paused.remove(&GroupLabel { group: gone.clone() });
@@ -101,7 +104,7 @@ impl LagMetrics {
     }
 
     /// Replaces the stalls of all groups, in seconds, each with the failures of its worst record.
-    pub(crate) fn replace_stalls(&self, now: BTreeMap<String, (i64, i64)>) {
+    pub fn replace_stalls(&self, now: BTreeMap<String, (i64, i64)>) {
         let mut exported = self.stalled_groups.lock();
         for gone in exported.iter().filter(|group| !now.contains_key(*group)) {
             self.stalled.remove(&GroupLabel { group: gone.clone() });

@@ -7,7 +7,7 @@ type ByOperation = Family<[(&'static str, String); 2], Counter>;
 
 /// The metrics of all listeners of one broker. Clones share the values.
 #[derive(Clone, Default)]
-pub(crate) struct ListenerMetrics {
+pub struct ListenerMetrics {
     connections: Family<[(&'static str, &'static str); 1], Gauge>,
     refused_connections: Family<[(&'static str, &'static str); 1], Counter>,
     renewed_connections: Family<[(&'static str, &'static str); 1], Counter>,
@@ -16,7 +16,8 @@ pub(crate) struct ListenerMetrics {
 }
 
 impl ListenerMetrics {
-    pub(crate) fn register(metrics: &Metrics, member: &str) -> Self {
+    /// Creates the metrics, and registers them for the broker `member`.
+    pub fn register(metrics: &Metrics, member: &str) -> Self {
         let own = Self::default();
         metrics.register("broker", &[("member", member)], |r| {
             r.register("listener_connections", "Open connections", own.connections.clone());
@@ -36,20 +37,23 @@ impl ListenerMetrics {
         own
     }
 
-    pub(crate) fn connections(&self, listener: &'static str) -> Gauge {
+    /// The open connections of a listener.
+    pub fn connections(&self, listener: &'static str) -> Gauge {
         self.connections.get_or_create(&[("listener", listener)]).clone()
     }
 
-    pub(crate) fn refused_connections(&self, listener: &'static str) -> Counter {
+    /// The connections that a listener closed at a limit.
+    pub fn refused_connections(&self, listener: &'static str) -> Counter {
         self.refused_connections.get_or_create(&[("listener", listener)]).clone()
     }
 
-    pub(crate) fn renewed_connections(&self, listener: &'static str) -> Counter {
+    /// The connections that a listener has renewed.
+    pub fn renewed_connections(&self, listener: &'static str) -> Counter {
         self.renewed_connections.get_or_create(&[("listener", listener)]).clone()
     }
 
     /// The counters of an operation's requests and of its failures.
-    pub(crate) fn operation(&self, listener: &str, operation: &str) -> (Counter, Counter) {
+    pub fn operation(&self, listener: &str, operation: &str) -> (Counter, Counter) {
         let labels = [("listener", listener.to_owned()), ("operation", operation.to_owned())];
         let requests = self.requests.get_or_create(&labels).clone();
         let failures = self.failures.get_or_create(&labels).clone();

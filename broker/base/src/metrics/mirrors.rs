@@ -17,7 +17,8 @@ use prometheus_client::{
 type Values = BTreeMap<Vec<(&'static str, String)>, f64>;
 
 /// Computes the gauges when the metrics are scraped, so that no mirror is visited in between.
-pub(crate) trait MirrorGauges: Send + Sync {
+pub trait MirrorGauges: Send + Sync {
+    /// The current figures of each mirror.
     fn figures(&self) -> Vec<MirrorFigures>;
 
     /// The topics beyond this many series share one with an empty name, so no lag is hidden.
@@ -26,24 +27,30 @@ pub(crate) trait MirrorGauges: Send + Sync {
 
 /// What this broker knows about one mirror.
 #[derive(Default)]
-pub(crate) struct MirrorFigures {
-    pub(crate) mirror: String,
+pub struct MirrorFigures {
+    /// The mirror's name.
+    pub mirror: String,
     /// By topic, the largest lag and the sum of the lags in offsets.
-    pub(crate) lags: BTreeMap<String, (Duration, u64)>,
-    pub(crate) max_lag: Duration,
+    pub lags: BTreeMap<String, (Duration, u64)>,
+    /// The lag that the mirror allows.
+    pub max_lag: Duration,
     /// The number of topics in each state. Only the leader has this and the following figures.
-    pub(crate) states: BTreeMap<&'static str, u32>,
-    pub(crate) lost_offsets: u64,
-    pub(crate) reachable: Option<bool>,
+    pub states: BTreeMap<&'static str, u32>,
+    /// The offsets whose records the source deleted, lost or redrove.
+    pub lost_offsets: u64,
+    /// Whether the source responds.
+    pub reachable: Option<bool>,
 }
 
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MirrorMetrics {
+pub struct MirrorMetrics {
     /// Set when the broker has started.
-    pub(crate) gauges: Arc<OnceLock<Weak<dyn MirrorGauges>>>,
-    pub(crate) records: Counter,
-    pub(crate) bytes: Counter,
+    pub gauges: Arc<OnceLock<Weak<dyn MirrorGauges>>>,
+    /// The records that mirrors have copied.
+    pub records: Counter,
+    /// The bytes that mirrors have copied.
+    pub bytes: Counter,
 }
 
 const GAUGES: [(&str, &str); 6] = [

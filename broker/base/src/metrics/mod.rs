@@ -1,24 +1,24 @@
 //! A broker's metrics. They are documented in `docs/reference/metrics.md`.
 
 pub(crate) mod bucket;
-pub(crate) mod certificates;
+pub mod certificates;
 mod compaction;
 mod dead_letters;
 mod declare;
-pub(crate) mod exchanges;
-pub(crate) mod health;
-pub(crate) mod lag;
-pub(crate) mod listeners;
+pub mod exchanges;
+pub mod health;
+pub mod lag;
+pub mod listeners;
 mod memory;
-pub(crate) mod mirrors;
+pub mod mirrors;
 mod owned;
 mod queues;
-pub(crate) mod rates;
-pub(crate) mod recent;
+pub mod rates;
+pub mod recent;
 mod tenants;
 mod tier;
 mod transactions;
-pub(crate) mod usage;
+pub mod usage;
 mod zones;
 
 use std::{
@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram};
 use tidemill_runtime::{Metrics, background::Background};
 
-pub(crate) use self::queues::Counted;
+pub use self::queues::Counted;
 use self::{
     compaction::CompactionMetrics, dead_letters::DeadLetterMetrics, declare::declare_metrics,
     lag::LagMetrics, memory::MemoryMetrics,
@@ -39,36 +39,36 @@ use crate::{access::metrics::AccessMetrics, memory::Memory};
 
 declare_metrics! {
     /// A broker's metrics. Clones share the values.
-    pub(crate) struct BrokerMetrics {
-        pub(crate) produce_records: Counter => "produce_records", "Records acknowledged";
-        pub(crate) produce_bytes: Counter => "produce" in Bytes, "Batch bytes acknowledged";
-        pub(crate) produce_calls: Counter => "produce_calls", "Produce requests and stream frames completed";
-        pub(crate) produce_failed: Counter => "produce_failed",
+    pub struct BrokerMetrics {
+        pub produce_records: Counter => "produce_records", "Records acknowledged";
+        pub produce_bytes: Counter => "produce" in Bytes, "Batch bytes acknowledged";
+        pub produce_calls: Counter => "produce_calls", "Produce requests and stream frames completed";
+        pub produce_failed: Counter => "produce_failed",
             "Produce requests and stream frames that failed";
-        pub(crate) schema_violations: Counter => "schema_violations",
+        pub schema_violations: Counter => "schema_violations",
             "Writes refused because a record did not match its topic's schema";
-        pub(crate) produce_duplicates: Counter => "produce_duplicates",
+        pub produce_duplicates: Counter => "produce_duplicates",
             "Produce requests recognised as duplicates";
-        pub(crate) produce_latency: Histogram = latency() => "produce_latency" in Seconds,
+        pub produce_latency: Histogram = latency() => "produce_latency" in Seconds,
             "Time from arrival to acknowledgement";
-        pub(crate) in_flight_bytes: Gauge => "produce_in_flight" in Bytes,
+        pub in_flight_bytes: Gauge => "produce_in_flight" in Bytes,
             "Batch bytes waiting for acknowledgement";
-        pub(crate) produce_streams: Gauge => "produce_streams", "Open produce streams";
-        pub(crate) fetch_calls: Counter => "fetch_calls", "Fetch requests completed";
-        pub(crate) fetch_bytes: Counter => "fetch" in Bytes, "Batch bytes sent to consumers";
-        pub(crate) fetch_merged_batches: Counter => "fetch_merged_batches",
+        pub produce_streams: Gauge => "produce_streams", "Open produce streams";
+        pub fetch_calls: Counter => "fetch_calls", "Fetch requests completed";
+        pub fetch_bytes: Counter => "fetch" in Bytes, "Batch bytes sent to consumers";
+        pub fetch_merged_batches: Counter => "fetch_merged_batches",
             "Batches that were merged into the previous one for Kafka consumers";
-        pub(crate) fetch_waiting: Gauge => "fetch_waiting", "Fetch requests waiting for data";
+        pub fetch_waiting: Gauge => "fetch_waiting", "Fetch requests waiting for data";
         pub(crate) not_owner: Counter => "not_owner", "Responses with NOT_OWNER";
         pub(crate) no_owner: Counter => "no_owner", "Responses with NO_OWNER";
-        pub(crate) overloaded: Counter => "overloaded", "Responses with OVERLOADED";
+        pub overloaded: Counter => "overloaded", "Responses with OVERLOADED";
         pub(crate) partitions_opening: Gauge => "partitions_opening", "Partitions that are being taken over";
         pub(crate) take_overs: Counter => "take_overs", "Partitions taken over";
         pub(crate) take_over_duration: Histogram = latency() => "take_over_duration" in Seconds,
             "Time from acquiring a partition to serving it";
         pub(crate) releases: Counter => "releases", "Partitions handed over gracefully";
         pub(crate) partitions_dropped: Counter => "partitions_dropped", "Partitions lost without a handover";
-        pub(crate) sessions_lost: Counter => "sessions_lost", "Sessions with the quorum that expired";
+        pub sessions_lost: Counter => "sessions_lost", "Sessions with the quorum that expired";
         pub(crate) degraded_ledgers: Gauge => "degraded_ledgers",
             "Open ledgers with fewer replicas than configured";
         pub(crate) unreachable_bookies: Gauge => "unreachable_bookies",
@@ -77,39 +77,53 @@ declare_metrics! {
             "Brokers that this broker reaches only through another one";
         pub(crate) unavailable: Gauge => "unavailable",
             "1 while this broker is cut off and others serve its partitions";
-        pub(crate) problems: Gauge => "problems", "Lasting failures on this broker";
-        pub(crate) holds: Gauge => "restore_holds", "Topics, queues and groups that are held after a restore";
-        pub(crate) hold_age: Gauge => "restore_hold_age" in Seconds, "Age of the oldest hold, or 0";
-        pub(crate) stored_time_ahead: Gauge => "stored_time_ahead" in Seconds,
+        pub problems: Gauge => "problems", "Lasting failures on this broker";
+        pub holds: Gauge => "restore_holds", "Topics, queues and groups that are held after a restore";
+        pub hold_age: Gauge => "restore_hold_age" in Seconds, "Age of the oldest hold, or 0";
+        pub stored_time_ahead: Gauge => "stored_time_ahead" in Seconds,
             "How far the stored time is ahead of the cluster's clocks, or 0";
         pub(crate) groups: Gauge => "groups", "Consumer groups that this broker coordinates";
         pub(crate) group_members: Gauge => "group_members",
             "Members of the groups that this broker coordinates";
-        pub(crate) group_rebalances: Counter => "group_rebalances", "Consumer group rebalances";
-        pub(crate) group_members_removed: Counter => "group_members_removed",
+        pub group_rebalances: Counter => "group_rebalances", "Consumer group rebalances";
+        pub group_members_removed: Counter => "group_members_removed",
             "Group members removed after a session or rebalance timeout";
-        pub(crate) group_commits: Counter => "group_commits", "Offsets committed";
+        pub group_commits: Counter => "group_commits", "Offsets committed";
         pub(crate) tail_cache_bytes: Gauge<u64, AtomicU64> => "tail_cache" in Bytes, "Size of the tail cache";
         pub(crate) tail_cache_hits: Counter => "tail_cache_hits", "Reads served from the tail cache";
         pub(crate) tail_cache_misses: Counter => "tail_cache_misses", "Reads that went to bookies";
-        pub(crate) write_latencies: recent::WriteLatencies;
+        /// The latencies of writes, for the history of traffic.
+        pub write_latencies: recent::WriteLatencies;
         pub(crate) partitions_owned: Gauge;
         /// Groups and members by partition of the offsets topic.
         group_counts: Arc<Mutex<HashMap<u32, (usize, usize)>>>;
-        pub(crate) access: AccessMetrics;
+        /// The metrics of authentication and quotas.
+        pub access: AccessMetrics;
         pub(crate) compaction: CompactionMetrics;
-        pub(crate) tier: tier::TierMetrics;
-        pub(crate) lag: LagMetrics;
-        pub(crate) group_dead_letters: DeadLetterMetrics;
-        pub(crate) transactions: transactions::TransactionMetrics;
-        pub(crate) queues: queues::QueueMetrics;
-        pub(crate) exchanges: exchanges::ExchangeMetrics;
-        pub(crate) tenants: tenants::TenantMetrics;
-        pub(crate) mirrors: mirrors::MirrorMetrics;
-        pub(crate) bucket: bucket::BucketMetrics;
-        pub(crate) health: health::HealthMetrics;
-        pub(crate) zones: zones::ZoneMetrics;
-        pub(crate) usage: usage::UsageMetrics;
+        /// The metrics of offloading.
+        pub tier: tier::TierMetrics;
+        /// The lag of consumer groups.
+        pub lag: LagMetrics;
+        /// The dead letters of consumer groups.
+        pub group_dead_letters: DeadLetterMetrics;
+        /// The metrics of transactions.
+        pub transactions: transactions::TransactionMetrics;
+        /// The metrics of queues.
+        pub queues: queues::QueueMetrics;
+        /// The metrics of exchanges.
+        pub exchanges: exchanges::ExchangeMetrics;
+        /// What tenants use and may use.
+        pub tenants: tenants::TenantMetrics;
+        /// The metrics of mirrors.
+        pub mirrors: mirrors::MirrorMetrics;
+        /// The metrics of the object store.
+        pub bucket: bucket::BucketMetrics;
+        /// The result of the health check.
+        pub health: health::HealthMetrics;
+        /// The traffic inside this broker's zone and across zones.
+        pub zones: zones::ZoneMetrics;
+        /// What clients write and read, by topic, user and tenant.
+        pub usage: usage::UsageMetrics;
     }
 }
 
@@ -120,7 +134,7 @@ fn latency() -> Histogram {
 
 impl BrokerMetrics {
     /// Groups and members of one coordinator; none of both: it is gone.
-    pub(crate) fn groups_of(&self, partition: u32, groups: usize, members: usize) {
+    pub fn groups_of(&self, partition: u32, groups: usize, members: usize) {
         let mut counts = self.group_counts.lock();
         if (groups, members) == (0, 0) {
             counts.remove(&partition);
@@ -132,7 +146,8 @@ impl BrokerMetrics {
         self.group_members.set(gauge(counts.values().map(|c| c.1).sum()));
     }
 
-    pub(crate) fn register(&self, metrics: &Metrics, member: &str, memory: &Memory, background: &Background) {
+    /// Registers the metrics for the broker `member`.
+    pub fn register(&self, metrics: &Metrics, member: &str, memory: &Memory, background: &Background) {
         metrics.register("broker", &[("member", member)], |r| {
             self.fill(r);
             let served = owned::ServedPartitions {

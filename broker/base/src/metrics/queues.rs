@@ -18,15 +18,17 @@ const SERIES: u32 = 9;
 
 /// The counts of one queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counted {
-    pub(crate) accounts: QueueAccounts,
-    pub(crate) consumers: usize,
+pub struct Counted {
+    /// The counts of its messages.
+    pub accounts: QueueAccounts,
+    /// The number of its consumers.
+    pub consumers: usize,
     /// A length limit that is nearly used up, if the queue refuses messages at it.
-    pub(crate) near_limit: Option<Usage>,
+    pub near_limit: Option<Usage>,
     /// The start of the longest stall among the partitions in which a worker has received a message.
-    pub(crate) stalled_since_ms: Option<i64>,
+    pub stalled_since_ms: Option<i64>,
     /// The failures of the message that has failed most often. It is 0 while the queue is paused.
-    pub(crate) worst_failures: u64,
+    pub worst_failures: u64,
 }
 
 /// The milliseconds since a time, or 0 without one.
@@ -36,7 +38,7 @@ fn elapsed_ms(since_ms: Option<i64>, now_ms: i64) -> u64 {
 
 /// The counts of the queues that this broker coordinates. Their series are built at each scrape. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct QueueSeries(Arc<Mutex<Exported>>);
+pub struct QueueSeries(Arc<Mutex<Exported>>);
 
 #[derive(Debug, Default)]
 struct Exported {
@@ -47,11 +49,11 @@ struct Exported {
 
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct QueueMetrics {
-    pub(crate) duplicates: Counter,
-    pub(crate) inspections: Counter,
-    pub(crate) memory: Gauge,
-    pub(crate) series: QueueSeries,
+pub struct QueueMetrics {
+    pub duplicates: Counter,
+    pub inspections: Counter,
+    pub memory: Gauge,
+    pub series: QueueSeries,
 }
 
 /// The values of one metric for one queue, each with the value of its second label, if it has one.
@@ -116,16 +118,16 @@ impl QueueMetrics {
 }
 
 impl QueueSeries {
-    pub(crate) fn get(&self, name: &GroupName) -> Option<Counted> {
+    pub fn get(&self, name: &GroupName) -> Option<Counted> {
         self.0.lock().queues.get(name).copied()
     }
 
-    pub(crate) fn all(&self) -> BTreeMap<GroupName, Counted> {
+    pub fn all(&self) -> BTreeMap<GroupName, Counted> {
         self.0.lock().queues.clone()
     }
 
     /// Replaces or removes the counts of a queue, and returns the previous ones.
-    pub(crate) fn set(&self, name: &GroupName, counted: Option<Counted>) -> Option<Counted> {
+    pub fn set(&self, name: &GroupName, counted: Option<Counted>) -> Option<Counted> {
         let queues = &mut self.0.lock().queues;
         match counted {
             Some(counted) => queues.insert(name.clone(), counted),
@@ -134,7 +136,7 @@ impl QueueSeries {
     }
 
     /// The queues that are stuck at this time.
-    pub(crate) fn stuck(&self, now_ms: i64) -> Vec<StuckApplication> {
+    pub fn stuck(&self, now_ms: i64) -> Vec<StuckApplication> {
         let of = |(name, c): (&GroupName, &Counted)| {
             StuckApplication::of(
                 name.as_str(),
@@ -147,7 +149,7 @@ impl QueueSeries {
     }
 
     /// Sets the time at which ages are measured, and the limit on the number of series.
-    pub(crate) fn refresh(&self, now_ms: i64, max_series: u32) {
+    pub fn refresh(&self, now_ms: i64, max_series: u32) {
         let mut exported = self.0.lock();
         exported.now_ms = now_ms;
         exported.max_queues = (max_series / SERIES) as usize;

@@ -8,11 +8,11 @@ use std::{
 use tokio::time::Instant;
 
 /// Rates are averages over this time.
-pub(crate) const WINDOW: Duration = Duration::from_secs(30);
+pub const WINDOW: Duration = Duration::from_secs(30);
 
 /// `N` amounts for each key that was active in the window.
 #[derive(Debug)]
-pub(crate) struct Rates<K, const N: usize> {
+pub struct Rates<K, const N: usize> {
     /// The amounts of each sample with its time, the oldest first.
     slots: VecDeque<(Instant, BTreeMap<K, [u64; N]>)>,
 }
@@ -25,7 +25,7 @@ impl<K, const N: usize> Default for Rates<K, N> {
 
 impl<K: Clone + Ord, const N: usize> Rates<K, N> {
     /// Adds what a periodic sample at `now` has found since the one before.
-    pub(crate) fn add(&mut self, now: Instant, key: K, amounts: [u64; N]) {
+    pub fn add(&mut self, now: Instant, key: K, amounts: [u64; N]) {
         if self.slots.back().is_none_or(|(at, _)| now != *at) {
             self.slots.retain(|(at, _)| now < *at + WINDOW);
             self.slots.push_back((now, BTreeMap::new()));
@@ -38,7 +38,7 @@ impl<K: Clone + Ord, const N: usize> Rates<K, N> {
     }
 
     /// Frees the samples that have left the window, and the amounts of the keys that do not exist any more.
-    pub(crate) fn prune(&mut self, now: Instant, exists: impl Fn(&K) -> bool) {
+    pub fn prune(&mut self, now: Instant, exists: impl Fn(&K) -> bool) {
         self.slots.retain_mut(|(at, slot)| {
             slot.retain(|key, _| exists(key));
             now < *at + WINDOW && !slot.is_empty()
@@ -57,7 +57,8 @@ impl<K: Clone + Ord, const N: usize> Rates<K, N> {
         sums
     }
 
-    pub(crate) fn per_second(&self, now: Instant) -> BTreeMap<K, [f64; N]> {
+    /// The amounts of each key per second, averaged over the window.
+    pub fn per_second(&self, now: Instant) -> BTreeMap<K, [f64; N]> {
         let rate = |sum: u64| sum as f64 / WINDOW.as_secs_f64();
         self.sums(now).into_iter().map(|(key, sums)| (key, sums.map(rate))).collect()
     }

@@ -9,28 +9,29 @@ use std::{
 };
 
 /// The last bucket also has all slower writes.
-pub(crate) const LATENCY_BUCKETS: usize = 17;
+pub const LATENCY_BUCKETS: usize = 17;
 const FIRST_BOUND_MICROS: u64 = 500;
 
 /// The upper bound of a latency bucket: 0.5 ms, doubling.
-pub(crate) fn latency_bound(bucket: usize) -> Duration {
+pub fn latency_bound(bucket: usize) -> Duration {
     Duration::from_micros(FIRST_BOUND_MICROS << bucket.min(LATENCY_BUCKETS - 1))
 }
 
 /// The writes in each bucket since the broker started. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct WriteLatencies(Arc<[AtomicU64; LATENCY_BUCKETS]>);
+pub struct WriteLatencies(Arc<[AtomicU64; LATENCY_BUCKETS]>);
 
 impl WriteLatencies {
     /// Counts an acknowledged write.
     #[inline]
-    pub(crate) fn count(&self, latency: Duration) {
+    pub fn count(&self, latency: Duration) {
         let micros = latency.as_secs().min(3_600) * 1_000_000 + u64::from(latency.subsec_micros());
         let bucket = micros.div_ceil(FIRST_BOUND_MICROS).next_power_of_two().trailing_zeros() as usize;
         self.0[bucket.min(LATENCY_BUCKETS - 1)].fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn counts(&self) -> [u64; LATENCY_BUCKETS] {
+    /// The number of writes in each bucket.
+    pub fn counts(&self) -> [u64; LATENCY_BUCKETS] {
         std::array::from_fn(|bucket| self.0[bucket].load(Ordering::Relaxed))
     }
 }

@@ -16,12 +16,12 @@ struct Labels {
 
 declare_metrics! {
     /// The metrics. Clones share the values.
-    pub(crate) struct TenantMetrics {
+    pub struct TenantMetrics {
         usage: Family<Labels, Gauge> => "tenant_usage", "Partitions, queues or stored bytes of a tenant";
         limit: Family<Labels, Gauge> => "tenant_limit",
             "A tenant's limit on partitions, queues or stored bytes";
-        pub(crate) refused: Counter => "tenant_writes_refused", "Writes refused at a tenant's storage limit";
-        pub(crate) topic_full: Counter => "topic_full_writes_refused",
+        pub refused: Counter => "tenant_writes_refused", "Writes refused at a tenant's storage limit";
+        pub topic_full: Counter => "topic_full_writes_refused",
             "Writes refused at a topic's size limit";
     }
 }

@@ -18,7 +18,7 @@ type Amount = Gauge<u64, AtomicU64>;
 
 declare_metrics! {
     /// Metrics of the offloader and the cleaner.
-    pub(crate) struct TierMetrics {
+    pub struct TierMetrics {
         backlog_bytes: Amount => "offload_backlog" in Bytes, "Sealed ledgers that wait for upload";
         backlog_age: Amount => "offload_backlog_age" in Seconds,
             "Age of the oldest ledger that waits for upload";
@@ -44,7 +44,7 @@ declare_metrics! {
 
 impl TierMetrics {
     /// Bytes that wait for upload.
-    pub(crate) fn backlog_bytes(&self) -> u64 {
+    pub fn backlog_bytes(&self) -> u64 {
         self.backlog_bytes.get()
     }
 
@@ -68,14 +68,14 @@ impl TierMetrics {
         self.backlog_age.set(u64::try_from(age_ms / 1_000).unwrap_or(0));
     }
 
-    pub(crate) fn note_leftover(&self, leftover: Leftover) {
+    pub fn note_leftover(&self, leftover: Leftover) {
         self.leftover_objects.set(leftover.objects);
         self.leftover_bytes.set(leftover.bytes);
         *self.leftover_since_ms.lock() = leftover.since_ms;
     }
 
     /// The age that [`Self::note_erasure`] last found, in whole seconds.
-    pub(crate) fn dead_bytes_age(&self) -> std::time::Duration {
+    pub fn dead_bytes_age(&self) -> std::time::Duration {
         std::time::Duration::from_secs(self.dead_age.get())
     }
 

@@ -14,13 +14,13 @@ use super::declare::declare_metrics;
 
 declare_metrics! {
     /// The metrics. Clones share the values.
-    pub(crate) struct TransactionMetrics {
-        pub(crate) committed: Counter => "transactions_committed",
+    pub struct TransactionMetrics {
+        pub committed: Counter => "transactions_committed",
             "Transactions whose commit markers were written";
-        pub(crate) aborted: Counter => "transactions_aborted",
+        pub aborted: Counter => "transactions_aborted",
             "Transactions whose abort markers were written";
-        pub(crate) timed_out: Counter => "transactions_timed_out", "Transactions aborted by their timeout";
-        pub(crate) orphans: Counter => "transactions_orphaned",
+        pub timed_out: Counter => "transactions_timed_out", "Transactions aborted by their timeout";
+        pub orphans: Counter => "transactions_orphaned",
             "Transactions that a partition aborted because no coordinator knew them";
         open: Gauge => "transactions_open",
             "Transactions that are open or wait for markers at this broker's coordinators";
@@ -37,7 +37,7 @@ declare_metrics! {
 
 impl TransactionMetrics {
     /// `started_ms` has the start time of each unfinished transaction of a coordinator.
-    pub(crate) fn note_coordinator(&self, index: u32, started_ms: impl Iterator<Item = i64>) {
+    pub fn note_coordinator(&self, index: u32, started_ms: impl Iterator<Item = i64>) {
         let (count, oldest) =
             started_ms.fold((0, i64::MAX), |(count, oldest), ms| (count + 1, oldest.min(ms)));
         let mut coordinators = self.coordinators.lock();
@@ -49,7 +49,7 @@ impl TransactionMetrics {
     }
 
     /// Records how many transactional ids a coordinator has.
-    pub(crate) fn note_ids(&self, index: u32, ids: usize, limit: usize) {
+    pub fn note_ids(&self, index: u32, ids: usize, limit: usize) {
         let usage = Usage::count("the transactional ids of one coordinator", ids as u64, limit as u64);
         let mut crowded = self.crowded.lock();
         if usage.is_near_limit() {
@@ -60,7 +60,7 @@ impl TransactionMetrics {
     }
 
     /// The ids of each coordinator that is near its limit.
-    pub(crate) fn near_limit(&self) -> Vec<Usage> {
+    pub fn near_limit(&self) -> Vec<Usage> {
         self.crowded.lock().values().copied().collect()
     }
 

@@ -39,7 +39,7 @@ impl ByLocality {
 
 /// The metric. Clones share the values.
 #[derive(Clone, Debug)]
-pub(crate) struct ZoneMetrics {
+pub struct ZoneMetrics {
     family: Family<Labels, Counter>,
     write: ByLocality,
     read: ByLocality,

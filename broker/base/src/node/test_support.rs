@@ -17,11 +17,12 @@ use crate::{
 };
 
 /// The cluster of [`node`].
-pub(crate) const CLUSTER: &str = "6ba7b810-9dad-41d1-80b4-00c04fd430c8";
+pub const CLUSTER: &str = "6ba7b810-9dad-41d1-80b4-00c04fd430c8";
 /// How long a read waits for [`unreachable_quorum`].
-pub(crate) const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
+pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) fn node(config: BrokerConfig) -> Arc<Node> {
+/// A node of [`CLUSTER`] with the system's clock.
+pub fn node(config: BrokerConfig) -> Arc<Node> {
     let (cluster, stopping) = (CLUSTER.parse().unwrap(), CancellationToken::new());
     let memory = Arc::new(Memory::new(&config));
     let clock = Arc::new(SystemClock);
@@ -30,30 +31,32 @@ pub(crate) fn node(config: BrokerConfig) -> Arc<Node> {
 }
 
 /// A real client without any address: its reads time out, it has no session, and its mirror stays empty.
-pub(crate) fn unreachable_quorum() -> MetaClient {
+pub fn unreachable_quorum() -> MetaClient {
     let config = MetaClientConfig { give_up_after: QUORUM_TIMEOUT, ..MetaClientConfig::new(Vec::new()) };
     MetaClient::connect(config, &Supervisor::new(Health::new()))
 }
 
 /// A request that is allowed everything.
-pub(crate) fn system() -> RequestContext {
+pub fn system() -> RequestContext {
     RequestContext::system(Deadline::NONE)
 }
 
 /// A request of the user `app`, who has no grants.
-pub(crate) async fn without_grants() -> RequestContext {
+pub async fn without_grants() -> RequestContext {
     RequestContext { principal: test_users::user(Method::Token, Quotas::default()).await, ..system() }
 }
 
 /// An unused path for a file or a folder, which is deleted on drop.
-pub(crate) struct TempPath(PathBuf);
+pub struct TempPath(PathBuf);
 
 impl TempPath {
-    pub(crate) fn unused() -> Self {
+    /// A new path in the system's temporary folder.
+    pub fn unused() -> Self {
         Self(std::env::temp_dir().join(format!("tidemill-test-{}", uuid::Uuid::new_v4())))
     }
 
-    pub(crate) fn as_str(&self) -> &str {
+    /// The path as text.
+    pub fn as_str(&self) -> &str {
         self.0.to_str().unwrap()
     }
 }

@@ -36,7 +36,7 @@ const FULL_SCAN_TICKS: u64 = 60;
 
 /// Why [`run`] came back. Nothing is held any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub enum Ended {
     /// The session is gone.
     SessionLost,
     /// Everything was handed over, or the deadline passed.
@@ -76,7 +76,7 @@ struct Manager<'a> {
 
 /// Owns partitions under `session` until it is lost or `drain` is cancelled. Before it returns every partition of the
 /// session is dropped or handed over (metadata, Sessions).
-pub(crate) async fn run(ownership: &Arc<Ownership>, session: &Session, drain: &CancellationToken) -> Ended {
+pub async fn run(ownership: &Arc<Ownership>, session: &Session, drain: &CancellationToken) -> Ended {
     let mut events = ownership.metadata.mirror().events();
     let mut m = Manager::new(ownership, session);
     m.mark_all_dirty();

@@ -26,7 +26,8 @@ struct Due {
     logs: Vec<Arc<PartitionLog>>,
 }
 
-pub(crate) async fn run(ownership: Arc<Ownership>) {
+/// Updates the marks whenever the metadata or the owned partitions change, until the broker stops.
+pub async fn run(ownership: Arc<Ownership>) {
     let task = ownership.node.background().task("growth marks").min_pause(PAUSE);
     let task = task.on_change(ownership.metadata.mirror().changed()).on_change(ownership.owned().subscribe());
     task.run_with(&*ownership, |ownership| Box::pin(round(ownership))).await;

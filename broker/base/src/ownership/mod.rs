@@ -1,13 +1,13 @@
 //! Which partitions this broker owns, and how it acquires and releases them.
 
-pub(crate) mod manager;
-pub(crate) mod marks;
+pub mod manager;
+pub mod marks;
 mod open;
 mod plan;
 mod release;
 mod route;
 mod sizes;
-pub(crate) mod table;
+pub mod table;
 mod upkeep;
 
 use std::sync::{
@@ -23,7 +23,7 @@ use self::table::OwnedTable;
 use crate::{deadline::Deadline, memory::Charge, metadata::Metadata, node::Node};
 
 /// The partitions that this broker owns, and their logs.
-pub(crate) struct Ownership {
+pub struct Ownership {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     logs: Opaque<Arc<LogContext>>,
@@ -39,7 +39,8 @@ pub(crate) struct Ownership {
 }
 
 impl Ownership {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, logs: Arc<LogContext>) -> Self {
+    /// Creates the part, which owns no partition yet.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, logs: Arc<LogContext>) -> Self {
         Self {
             logs: Opaque::new(logs),
             owned: Opaque::new(OwnedTable::new()),
@@ -54,22 +55,23 @@ impl Ownership {
         }
     }
 
-    pub(crate) fn owned(&self) -> &OwnedTable {
+    /// The partitions that this broker holds.
+    pub fn owned(&self) -> &OwnedTable {
         &self.owned
     }
 
     /// What all partition logs share.
-    pub(crate) fn logs(&self) -> &Arc<LogContext> {
+    pub fn logs(&self) -> &Arc<LogContext> {
         &self.logs
     }
 
     /// Open ledgers with fewer replicas than configured, updated every second.
-    pub(crate) fn degraded(&self) -> &Arc<AtomicU32> {
+    pub fn degraded(&self) -> &Arc<AtomicU32> {
         &self.degraded
     }
 
     /// False while this broker cannot reach enough bookies, or no other broker. Its renewals report that.
-    pub(crate) fn can_write(&self) -> bool {
+    pub fn can_write(&self) -> bool {
         self.can_write.load(Ordering::Relaxed)
     }
 
@@ -78,7 +80,7 @@ impl Ownership {
     }
 
     /// Waits until `condition` holds for the mirror and the owned partitions. Returns false if the wait ends first.
-    pub(crate) async fn wait_for_partitions(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
+    pub async fn wait_for_partitions(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
         let mut view = self.metadata.mirror().changed();
         let mut owned = self.owned.subscribe();
         let wait = async {

@@ -18,7 +18,7 @@ use crate::{
 
 impl Ownership {
     /// The broker to which a request about a partition should be forwarded, if any.
-    pub(crate) fn forward_to(&self, ctx: &RequestContext, id: PartitionId) -> Option<String> {
+    pub fn forward_to(&self, ctx: &RequestContext, id: PartitionId) -> Option<String> {
         if ctx.forwarded || self.owned.get(id).is_some() { None } else { self.metadata.remote_owner(id) }
     }
 
@@ -26,7 +26,7 @@ impl Ownership {
     ///
     /// # Errors
     /// `NOT_OWNER` with the owner, `NO_OWNER`. Both mean that nothing was written.
-    pub(crate) fn log(
+    pub fn log(
         &self,
         topic: &Topic,
         id: PartitionId,
@@ -57,7 +57,7 @@ impl Ownership {
     ///
     /// # Errors
     /// As [`Self::log`]; `NO_OWNER` when the wait ends.
-    pub(crate) async fn ready_log(
+    pub async fn ready_log(
         &self,
         topic: &Topic,
         id: PartitionId,
@@ -84,7 +84,7 @@ impl Ownership {
     }
 
     /// Translates a read error of the log.
-    pub(crate) fn read_error(&self, topic: &Topic, id: PartitionId, e: &FetchError) -> RequestError {
+    pub fn read_error(&self, topic: &Topic, id: PartitionId, e: &FetchError) -> RequestError {
         let name = name_of(topic, id);
         let error = RequestError::new(e.code(), format!("read {name}: {e}"));
         match e {
@@ -116,7 +116,7 @@ impl Ownership {
     }
 
     /// Who owns it, if not this broker.
-    pub(crate) fn not_here(&self, topic: &Topic, id: PartitionId) -> RequestError {
+    pub fn not_here(&self, topic: &Topic, id: PartitionId) -> RequestError {
         let table = self.metadata.mirror().table();
         let error = not_here(&table, topic, id, self);
         drop(table);

@@ -19,10 +19,7 @@ pub(super) type SizeMemos = Mutex<HashMap<PartitionId, SizeMemo>>;
 impl Ownership {
     /// The size of each partition that this broker serves. The quorum is asked only about those whose chain of ledgers has changed
     /// since the last call. A partition is left out if that does not succeed by the deadline.
-    pub(crate) fn partition_sizes(
-        &self,
-        deadline: Deadline,
-    ) -> BoxFuture<'_, Vec<(PartitionId, StoredBytes)>> {
+    pub fn partition_sizes(&self, deadline: Deadline) -> BoxFuture<'_, Vec<(PartitionId, StoredBytes)>> {
         Box::pin(async move {
             let (mut sizes, mut changed) = (Vec::new(), Vec::new());
             {

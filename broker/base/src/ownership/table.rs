@@ -14,7 +14,7 @@ use super::plan::Holding;
 
 /// What is held of one partition.
 #[derive(Clone)]
-pub(crate) enum Held {
+pub enum Held {
     /// Acquired, its records are being read.
     Opening(Epoch),
     /// There is a log: it takes over, serves, or finishes what is in flight.
@@ -24,7 +24,7 @@ pub(crate) enum Held {
 }
 
 /// Looked up by every request, changed by the ownership manager alone.
-pub(crate) struct OwnedTable {
+pub struct OwnedTable {
     held: RwLock<HashMap<PartitionId, Held>>,
     /// Partitions that clients asked for in vain: they are taken over first.
     wanted: Mutex<HashSet<PartitionId>>,
@@ -43,12 +43,13 @@ impl OwnedTable {
         }
     }
 
-    pub(crate) fn get(&self, id: PartitionId) -> Option<Held> {
+    /// The partition's entry, if this broker holds it.
+    pub fn get(&self, id: PartitionId) -> Option<Held> {
         self.held.read().get(&id).cloned()
     }
 
     /// The log, when there is one.
-    pub(crate) fn log(&self, id: PartitionId) -> Option<Arc<PartitionLog>> {
+    pub fn log(&self, id: PartitionId) -> Option<Arc<PartitionLog>> {
         match self.held.read().get(&id) {
             Some(Held::Log(log)) => Some(log.clone()),
             _ => None,
@@ -56,7 +57,7 @@ impl OwnedTable {
     }
 
     /// All logs.
-    pub(crate) fn logs(&self) -> Vec<Arc<PartitionLog>> {
+    pub fn logs(&self) -> Vec<Arc<PartitionLog>> {
         self.held
             .read()
             .values()
@@ -73,12 +74,12 @@ impl OwnedTable {
     }
 
     /// Wakes at every change.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
+    pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
 
     /// A client waits for this partition.
-    pub(crate) fn want(&self, id: PartitionId) {
+    pub fn want(&self, id: PartitionId) {
         let mut w = self.wanted.lock();
         if w.len() < MAX_WANTED {
             w.insert(id);
@@ -140,7 +141,7 @@ impl OwnedTable {
     }
 
     /// Drops everything at once: the session is over. Returns how many partitions that were.
-    pub(crate) fn abandon_all(&self) -> usize {
+    pub fn abandon_all(&self) -> usize {
         let all: Vec<Held> = self.held.write().drain().map(|(_, h)| h).collect();
         for h in &all {
             if let Held::Log(l) = h {

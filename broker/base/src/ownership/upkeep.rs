@@ -47,7 +47,7 @@ impl Figures {
 
 impl Ownership {
     /// The logs that had an open transaction a moment ago.
-    pub(crate) fn logs_with_transactions(&self) -> Vec<Arc<PartitionLog>> {
+    pub fn logs_with_transactions(&self) -> Vec<Arc<PartitionLog>> {
         let figures = self.figures.lock();
         let found = figures.iter().filter(|(_, figures)| figures.transaction_started_ms.is_some());
         found.filter_map(|(id, _)| self.owned.log(*id)).collect()

@@ -21,7 +21,7 @@ use super::{
 
 /// The quorum as ledgers and partition logs see it.
 #[derive(Debug)]
-pub(crate) struct QuorumAccess {
+pub struct QuorumAccess {
     client: MetaClient,
     bookies: watch::Receiver<Arc<BookieTable>>,
     take_overs: Batches<TakeOvers>,
@@ -31,7 +31,7 @@ pub(crate) struct QuorumAccess {
 
 impl QuorumAccess {
     /// Starts the tasks that follow the members and send take-overs, starts of recoveries and reads of partitions in batches.
-    pub(crate) fn start(client: &MetaClient, sup: &Supervisor) -> Arc<Self> {
+    pub fn start(client: &MetaClient, sup: &Supervisor) -> Arc<Self> {
         let mirror = client.view();
         let (tx, bookies) = watch::channel(table(&mirror));
         sup.spawn_until_stop("bookie table", follow(mirror, tx));

@@ -26,7 +26,7 @@ type Outcome<V> = Result<Result<V, Rejection>, MetaError>;
 type Pending<M> = (<M as Batchable>::Item, oneshot::Sender<Outcome<<M as Batchable>::Output>>);
 
 /// A command whose elements are evaluated one by one.
-pub(crate) trait Batchable: 'static {
+pub trait Batchable: 'static {
     /// An element.
     type Item: Send;
     /// What is said of one that was taken.
@@ -84,7 +84,7 @@ impl Batchable for Recoveries {
 
 /// Hands elements to the task that sends them.
 #[derive(Debug)]
-pub(crate) struct Batches<M: Batchable> {
+pub struct Batches<M: Batchable> {
     queue: mpsc::Sender<Pending<M>>,
 }
 
@@ -96,7 +96,7 @@ impl<M: Batchable> Batches<M> {
     }
 
     /// Also returns the task that sends, which the caller must run.
-    pub(crate) fn new(client: MetaClient) -> (Self, BoxFuture<'static, ()>) {
+    pub fn new(client: MetaClient) -> (Self, BoxFuture<'static, ()>) {
         let (queue, rx) = mpsc::channel(MAX_BATCH);
         (Self { queue }, Box::pin(run::<M>(client, rx)))
     }
@@ -114,8 +114,8 @@ impl<M: Batchable> Batches<M> {
         }
     }
 
-    /// [`Self::send`] for a client's request, which pays for it. `action` names it in errors.
-    pub(crate) async fn propose(
+    /// `Self::send` for a client's request, which pays for it. `action` names it in errors.
+    pub async fn propose(
         &self,
         ctx: &RequestContext,
         action: &str,

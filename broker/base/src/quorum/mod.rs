@@ -6,6 +6,6 @@ mod errors;
 mod session;
 mod views;
 
-pub(crate) use access::QuorumAccess;
-pub(crate) use batch::{Batchable, Batches};
+pub use access::QuorumAccess;
+pub use batch::{Batchable, Batches};
 pub use session::CurrentSession;

@@ -14,14 +14,15 @@
 /// }
 /// ```
 ///
-/// [`Declaration`](super::Declaration) describes the properties. `response_tag` is optional, and `needs_disk_space` may follow `repeatable`. The
+/// [`Declaration`](crate::routing::Declaration) describes the properties. `response_tag` is optional, and `needs_disk_space` may follow `repeatable`. The
 /// target's argument is a reference to the scope or to a field. The handler is the body of an async block, and owns both.
 ///
 /// If the senders are in a lower layer than the handlers, leave the handlers out and implement them with [`handle_requests`].
 /// `handlers = Name` after `scope_tag` then defines a trait that requires all of them.
 ///
-/// The tags and the order of the fields are the format between brokers of different versions, so never change them. A tag that
-/// is used twice causes a warning about an unreachable pattern.
+/// The tags and the order of the fields are the format between brokers of different versions, so never change them. A table does not
+/// compile if a tag begins with an earlier one.
+#[macro_export]
 macro_rules! declare_requests {
     (
         service = $service:expr, scope_tag = $scope_tag:expr $(, handlers = $handlers:ident)?;
@@ -89,6 +90,11 @@ macro_rules! declare_requests {
             @trait [$(+ $crate::routing::Handler<$name>)+] $($vis trait $handlers)?
         }
 
+        const _: () = assert!(
+            $crate::routing::are_reachable(&[$(&[$($tag),*]),+]),
+            "a request's tag begins with the tag of an earlier request"
+        );
+
         /// Starts the request that is encoded after the scope's tag. The future returns the encoded response.
         #[allow(clippy::redundant_at_rest_pattern)]
         $vis fn $dispatch<'a>(
@@ -112,6 +118,31 @@ macro_rules! declare_requests {
     (@trait [$($bounds:tt)+] $($head:tt)+) => { $($head)+: Send $($bounds)+ {} };
 }
 
+/// Whether no tag begins with an earlier one, whose request would get its bytes. The compiler does not report unreachable
+/// patterns in the macros of another crate.
+#[must_use]
+pub const fn are_reachable(mut tags: &[&[u8]]) -> bool {
+    while let [first, rest @ ..] = tags {
+        tags = rest;
+        let mut later = rest;
+        while let [tag, others @ ..] = later {
+            if begins_with(tag, first) {
+                return false;
+            }
+            later = others;
+        }
+    }
+    true
+}
+
+const fn begins_with(tag: &[u8], start: &[u8]) -> bool {
+    match (tag, start) {
+        (_, []) => true,
+        ([a, tag @ ..], [b, start @ ..]) => *a == *b && begins_with(tag, start),
+        ([], _) => false,
+    }
+}
+
 /// Implements the handlers of requests that were declared without them.
 ///
 /// ```text
@@ -121,6 +152,7 @@ macro_rules! declare_requests {
 ///     Peek => |Peek(max)| { queues.peek(ctx, &queue, max).await }
 /// }
 /// ```
+#[macro_export]
 macro_rules! handle_requests {
     (
         ($part:ident: &$part_type:ty, $ctx:ident, $scope:ident);
@@ -141,7 +173,7 @@ macro_rules! handle_requests {
     )+};
 }
 
-pub(crate) use {declare_requests, handle_requests};
+pub use {declare_requests, handle_requests};
 
 #[cfg(test)]
 mod tests {
@@ -178,6 +210,13 @@ mod tests {
         assert_eq!(encoded[..], [1, 3, 42]);
         assert_eq!(response::<Adjust>(&encoded), 42);
         assert_eq!(dispatch(&10, &ctx, &[4, 0]).unwrap().await.unwrap()[..], [1, 40]);
+    }
+
+    #[test]
+    fn a_tag_may_not_begin_with_an_earlier_one() {
+        assert!(super::are_reachable(&[&[0], &[1, 2], &[1, 3], &[1], &[]]));
+        assert!(!super::are_reachable(&[&[0], &[1], &[0]]));
+        assert!(!super::are_reachable(&[&[0], &[1], &[1, 2]]));
     }
 
     #[test]

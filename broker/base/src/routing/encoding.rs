@@ -11,7 +11,8 @@ impl Service {
         if self == Self::Recovery { &[] } else { &[1] }
     }
 
-    pub(crate) fn after_version(self, bytes: &[u8]) -> Result<&[u8], RequestError> {
+    /// The bytes after the version. Fails if they have another version.
+    pub fn after_version(self, bytes: &[u8]) -> Result<&[u8], RequestError> {
         bytes.strip_prefix(self.version()).ok_or_else(|| self.malformed("unknown version"))
     }
 
@@ -20,12 +21,12 @@ impl Service {
     }
 
     /// Decodes the first value, and returns the bytes after it.
-    pub(crate) fn take<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<(T, &[u8]), RequestError> {
+    pub fn take<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<(T, &[u8]), RequestError> {
         postcard::take_from_bytes(bytes).map_err(|e| self.malformed(&e.to_string()))
     }
 
     /// Decodes the last value. Except for transactions, bytes after it are ignored, so a newer broker can append a field.
-    pub(crate) fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, RequestError> {
+    pub fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, RequestError> {
         let (value, rest) = self.take(bytes)?;
         if self == Self::Transactions && !rest.is_empty() {
             return Err(self.malformed("bytes follow the value"));
@@ -33,14 +34,15 @@ impl Service {
         Ok(value)
     }
 
-    pub(crate) fn malformed(self, why: &str) -> RequestError {
+    /// The error for a request or response of this service that cannot be decoded.
+    pub fn malformed(self, why: &str) -> RequestError {
         let field = if self == Self::Queues { "data" } else { "payload" };
         let allowed = format!("a {} request or response of this version", self.noun());
         RequestError::field(ErrorCode::InvalidArgument, field, why, &allowed)
     }
 
     /// The error for a response that does not fit its request.
-    pub(crate) fn wrong_response(self) -> RequestError {
+    pub fn wrong_response(self) -> RequestError {
         self.internal("the response has the wrong type")
     }
 

@@ -6,8 +6,9 @@ mod encoding;
 mod relays;
 mod request;
 mod retry;
-#[cfg(test)]
-pub(crate) mod test_support;
+#[cfg(any(test, feature = "test-util"))]
+#[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests call it")]
+pub mod test_support;
 
 use std::sync::Arc;
 
@@ -24,10 +25,10 @@ use crate::{
     peers::{Forwarded, Peers},
 };
 
-pub(crate) use self::{
+pub(crate) use self::relays::Relays;
+pub use self::{
     call::{Call, Remote, Serve},
-    declare::{declare_requests, handle_requests},
-    relays::Relays,
+    declare::{are_reachable, declare_requests, handle_requests},
     request::{
         AnyBroker, Declaration, GroupCoordinator, Handler, Owner, QueueHeader, Request, Scoped, respond,
     },
@@ -36,25 +37,28 @@ pub(crate) use self::{
 
 /// The broker that owns a partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Target {
+pub enum Target {
+    /// This broker.
     Local,
+    /// The broker at this address.
     Remote(String),
 }
 
 /// Finds the owner of a partition and reaches other brokers.
-pub(crate) struct Router {
+pub struct Router {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     peers: Arc<dyn Peers>,
 }
 
 impl Router {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, peers: Arc<dyn Peers>) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, peers: Arc<dyn Peers>) -> Self {
         Self { peers, node, metadata }
     }
 
     /// `None` while the partition has no owner.
-    pub(crate) fn owner_of(&self, id: PartitionId) -> Option<Target> {
+    pub fn owner_of(&self, id: PartitionId) -> Option<Target> {
         let table = self.metadata.mirror().table();
         let owner = live_owner(table.partition(id)?, &table)?;
         Some(if owner.id == self.node.member() {
@@ -65,7 +69,7 @@ impl Router {
     }
 
     /// The broker that has this session, unless the session has ended or is too new for the mirror.
-    pub(crate) fn broker_of(&self, session: SessionId) -> Option<Target> {
+    pub fn broker_of(&self, session: SessionId) -> Option<Target> {
         // The mirror may not show this broker's own session yet.
         if self.metadata.client().session().is_some_and(|own| own.id() == session && own.is_lost().is_none())
         {
@@ -77,12 +81,12 @@ impl Router {
     }
 
     /// Whether another broker has this session.
-    pub(crate) fn is_remote_session(&self, session: SessionId) -> bool {
+    pub fn is_remote_session(&self, session: SessionId) -> bool {
         matches!(self.broker_of(session), Some(Target::Remote(_)))
     }
 
     /// Waits for a response from the broker with this session until the deadline, or until the session ends.
-    pub(crate) fn while_session<'a, T: Send + 'a>(
+    pub fn while_session<'a, T: Send + 'a>(
         &'a self,
         ctx: &'a RequestContext,
         session: SessionId,
@@ -105,12 +109,12 @@ impl Router {
     }
 
     /// Resolves once `target` is no longer the owner. A broker that hangs would otherwise hold a request until its timeout.
-    pub(crate) async fn owner_replaced(&self, (target, id): &(Target, PartitionId)) {
+    pub async fn owner_replaced(&self, (target, id): &(Target, PartitionId)) {
         self.metadata.wait_until(Deadline::NONE, || self.owner_of(*id).as_ref() != Some(target)).await;
     }
 
     /// Sends a request to the broker at `address`, once.
-    pub(crate) fn send<'a, C: Call>(
+    pub fn send<'a, C: Call>(
         &'a self,
         ctx: &'a RequestContext,
         address: &'a str,
@@ -120,7 +124,7 @@ impl Router {
     }
 
     /// Runs a request on `target`, once. `local` runs it if that is this broker.
-    pub(crate) fn call<'a, C: Serve>(
+    pub fn call<'a, C: Serve>(
         &'a self,
         ctx: &'a RequestContext,
         target: &'a Target,
@@ -134,7 +138,7 @@ impl Router {
     }
 
     /// Like [`Self::call`] for the owner of a partition, and ends at the deadline or when the owner changes.
-    pub(crate) fn call_owner<'a, C: Serve>(
+    pub fn call_owner<'a, C: Serve>(
         &'a self,
         ctx: &'a RequestContext,
         route: &'a (Target, PartitionId),
@@ -145,7 +149,7 @@ impl Router {
     }
 
     /// Waits for a response from the owner of a partition until the deadline, or until the owner changes.
-    pub(crate) async fn while_owner<T>(
+    pub async fn while_owner<T>(
         &self,
         ctx: &RequestContext,
         route: &(Target, PartitionId),

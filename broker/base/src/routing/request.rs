@@ -12,36 +12,42 @@ use crate::{
 };
 
 /// The properties of a request that do not depend on its fields.
-pub(crate) struct Declaration {
-    pub(crate) service: Service,
+pub struct Declaration {
+    /// The service that carries it.
+    pub service: Service,
     /// The bytes before the scope.
-    pub(crate) scope_tag: &'static [u8],
+    pub scope_tag: &'static [u8],
     /// The bytes between the scope and the fields.
-    pub(crate) tag: &'static [u8],
+    pub tag: &'static [u8],
     /// The bytes before the value of the response.
-    pub(crate) response_tag: &'static [u8],
+    pub response_tag: &'static [u8],
     /// Whether it may be sent again after an attempt that may have taken effect.
-    pub(crate) repeatable: bool,
+    pub repeatable: bool,
     /// Whether `DISK_FULL` always ends its retries.
-    pub(crate) needs_disk_space: bool,
+    pub needs_disk_space: bool,
 }
 
 /// Implemented by [`declare_requests`](super::declare_requests).
-pub(crate) trait Request: Clone + Send + Sync + 'static {
+pub trait Request: Clone + Send + Sync + 'static {
     /// The part that runs it.
     type Part: Handler<Self> + ?Sized;
     /// What every request of its table applies to, such as a queue, or `()`.
     type Scope: Clone + Serialize + Send + Sync + 'static;
     /// The kind of broker that must run it, such as [`Owner`].
     type Target;
+    /// What its handler returns.
     type Response: Serialize + DeserializeOwned + Send + 'static;
 
+    /// Its tags, and how it is retried.
     const DECLARATION: &'static Declaration;
 
+    /// The broker that must run it.
     fn target(&self, scope: &Self::Scope) -> Self::Target;
 
+    /// Its fields, in the order in which they are sent.
     fn fields(&self) -> impl Serialize;
 
+    /// Reads the encoded [`Self::fields`].
     fn decode(fields: &[u8]) -> Result<Self, RequestError>;
 
     /// Runs it on this broker.
@@ -56,7 +62,8 @@ pub(crate) trait Request: Clone + Send + Sync + 'static {
 }
 
 /// What the request `R` does on its target.
-pub(crate) trait Handler<R: Request>: Send + Sync {
+pub trait Handler<R: Request>: Send + Sync {
+    /// Runs the request on this broker.
     fn handle<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -67,10 +74,11 @@ pub(crate) trait Handler<R: Request>: Send + Sync {
 
 /// Follows the version in a request to [`Service::Queues`].
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct QueueHeader {
+pub struct QueueHeader {
     /// The target first waits for this revision of the metadata, so it knows what the sender knows.
-    pub(crate) revision: u64,
-    pub(crate) timeout_ms: u64,
+    pub revision: u64,
+    /// The time until the sender's deadline, or `u64::MAX` if it has none.
+    pub timeout_ms: u64,
 }
 
 impl QueueHeader {
@@ -85,24 +93,26 @@ impl QueueHeader {
 }
 
 /// A target: any broker that the sender chooses.
-pub(crate) struct AnyBroker;
+pub struct AnyBroker;
 
 /// A target: the owner of this partition.
-pub(crate) struct Owner(pub(crate) PartitionId);
+pub struct Owner(pub PartitionId);
 
 /// A target: the coordinator of this consumer group.
-pub(crate) struct GroupCoordinator(pub(crate) GroupName);
+pub struct GroupCoordinator(pub GroupName);
 
 /// A request with its scope, as the [`Router`](super::Router) takes it.
 #[derive(Clone)]
-pub(crate) struct Scoped<R: Request>(pub(crate) R::Scope, pub(crate) R);
+pub struct Scoped<R: Request>(pub R::Scope, pub R);
 
 impl<R: Request> Scoped<R> {
-    pub(crate) fn target(&self) -> R::Target {
+    /// The broker that must run it.
+    pub fn target(&self) -> R::Target {
         self.1.target(&self.0)
     }
 
-    pub(crate) fn encode(&self, header: Option<QueueHeader>) -> Result<Vec<u8>, RequestError> {
+    /// The bytes that are sent to another broker.
+    pub fn encode(&self, header: Option<QueueHeader>) -> Result<Vec<u8>, RequestError> {
         R::DECLARATION.service.append(R::DECLARATION.encode_start(header, &self.0)?, &self.1.fields())
     }
 }
@@ -124,7 +134,7 @@ impl<R: Request> Serve for Scoped<R> {
 }
 
 /// Starts a request that another broker has sent.
-pub(crate) fn respond<'a, R: Request>(
+pub fn respond<'a, R: Request>(
     part: &'a R::Part,
     ctx: &'a RequestContext,
     scope: R::Scope,
@@ -181,7 +191,8 @@ impl Declaration {
         Ok(self.service.append([self.service.version(), self.response_tag].concat(), value)?.into())
     }
 
-    pub(crate) fn decode_response<T: DeserializeOwned>(&self, response: &[u8]) -> Result<T, RequestError> {
+    /// Reads a response. Fails if its version or its tag is another.
+    pub fn decode_response<T: DeserializeOwned>(&self, response: &[u8]) -> Result<T, RequestError> {
         let value = self.service.after_version(response)?.strip_prefix(self.response_tag);
         self.service.decode(value.ok_or_else(|| self.service.wrong_response())?)
     }

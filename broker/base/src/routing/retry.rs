@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
 
 /// Short, because a failover often takes less than a second.
-pub(crate) const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
+pub const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 
 /// The longest that a request is retried.
 const RETRY_FOR: Duration = Duration::from_secs(30);
@@ -18,7 +18,7 @@ const RETRY_FOR: Duration = Duration::from_secs(30);
 const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 
 /// The context in which a request is retried.
-pub(crate) fn with_retry_deadline(ctx: &RequestContext) -> RequestContext {
+pub fn with_retry_deadline(ctx: &RequestContext) -> RequestContext {
     let time = ctx
         .deadline
         .remaining()
@@ -27,12 +27,13 @@ pub(crate) fn with_retry_deadline(ctx: &RequestContext) -> RequestContext {
 }
 
 /// Whether a request that failed with this error may have taken effect.
-pub(crate) fn leaves_doubt(error: &RequestError) -> bool {
+pub fn leaves_doubt(error: &RequestError) -> bool {
     matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded)
 }
 
 /// One try of a request. A closure that takes `in_doubt` is enough for most requests.
-pub(crate) trait Attempt: Send {
+pub trait Attempt: Send {
+    /// The result of a successful attempt.
     type Output: Send;
 
     /// `in_doubt` says whether an earlier attempt may have taken effect.
@@ -67,8 +68,10 @@ where
 
 /// What `DISK_FULL` does. Full disks usually outlast a request, so it is better that the client learns the cause.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum FullDisks {
+pub enum FullDisks {
+    /// The request is retried.
     Retry,
+    /// The request fails.
     Stop,
     /// Retrying would turn a clear refusal into an unknown outcome at the deadline. Once in doubt, only a retry can help.
     StopUnlessInDoubt,
@@ -76,7 +79,7 @@ pub(crate) enum FullDisks {
 
 /// What happens when the next pause would reach the deadline.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum LastPause {
+pub enum LastPause {
     /// The request fails at once.
     Skip,
     /// The request fails at the deadline.
@@ -85,7 +88,7 @@ pub(crate) enum LastPause {
 
 /// How a request fails after an attempt that may have taken effect. The function builds the error from the last attempt's.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Doubt {
+pub enum Doubt {
     /// With the last attempt's error. The caller resolves the doubt, for example by aborting a transaction.
     LeftToCaller,
     /// As unknown, unless the last attempt was refused with an error that no retry can change.
@@ -96,17 +99,20 @@ pub(crate) enum Doubt {
 
 /// What differs between the requests that are retried.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RetryPolicy {
+pub struct RetryPolicy {
     /// Whether the request may be sent again after an attempt that may have taken effect.
-    pub(crate) repeatable: bool,
-    pub(crate) full_disks: FullDisks,
-    pub(crate) last_pause: LastPause,
-    pub(crate) doubt: Doubt,
+    pub repeatable: bool,
+    /// What `DISK_FULL` does.
+    pub full_disks: FullDisks,
+    /// What happens when the next pause would reach the deadline.
+    pub last_pause: LastPause,
+    /// How the request fails after an attempt that may have taken effect.
+    pub doubt: Doubt,
 }
 
 impl RetryPolicy {
     /// For a request that can be repeated freely: retries every retryable error, and returns the last one.
-    pub(crate) const IDEMPOTENT: Self = Self {
+    pub const IDEMPOTENT: Self = Self {
         repeatable: true,
         full_disks: FullDisks::Retry,
         last_pause: LastPause::Skip,
@@ -114,7 +120,7 @@ impl RetryPolicy {
     };
 
     /// Repeats `request` until it succeeds or is refused, the deadline nears, or the broker stops.
-    pub(crate) async fn run<A: Attempt>(
+    pub async fn run<A: Attempt>(
         self,
         deadline: Deadline,
         stopping: &CancellationToken,

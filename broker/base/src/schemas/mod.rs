@@ -24,8 +24,8 @@ mod unframed;
 
 use std::sync::Arc;
 
-pub(crate) use self::import::{Importer, Upstream};
-pub(crate) use self::records::{Input, authorize_subjects};
+pub use self::import::{Importer, Upstream};
+pub use self::records::{Input, authorize_subjects};
 use self::{
     identity::Identities, parsing::Parsing, record_subjects::RecordSubjects, replica::Replica,
     topics::TopicIndex,
@@ -57,7 +57,8 @@ pub struct Schemas {
 }
 
 impl Schemas {
-    pub(crate) fn new(
+    /// Creates the part.
+    pub fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
         parser: &'static dyn SchemaParser,
@@ -78,6 +79,6 @@ impl Schemas {
 }
 
 /// Keeps the replica up to date, so that it has the schemas when the quorum becomes unavailable.
-pub(crate) async fn run(schemas: Arc<Schemas>) {
+pub async fn run(schemas: Arc<Schemas>) {
     schemas.replica.follow().await;
 }

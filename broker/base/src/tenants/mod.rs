@@ -19,7 +19,7 @@ use tidemill_types::{
 };
 use tokio::sync::watch;
 
-pub(crate) use self::{queues::QueueSlot, report::run, room::Addition};
+pub use self::{queues::QueueSlot, report::run, room::Addition};
 use crate::{
     access::RequestContext,
     error::RequestError,
@@ -34,7 +34,7 @@ const MIN_HEADROOM_BYTES: u64 = 1 << 30;
 
 /// Where records come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// A client sends them. They are refused at the limit.
     Client,
     /// A broker has admitted them, or moves them out of a queue. A full tenant must be able to drain its queues, so these have
@@ -103,18 +103,19 @@ impl Table for StoredTenants {
 }
 
 impl Tenants {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, ownership: Arc<Ownership>) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, ownership: Arc<Ownership>) -> Self {
         let known = Follower::new(StoredTenants { node: node.clone(), metadata: metadata.clone() });
         Self { node, metadata, ownership, known, generated: Mutex::default() }
     }
 
     /// Keeps the tenants and what they use current until the broker stops.
-    pub(crate) fn follow(&self) -> BoxFuture<'_, ()> {
+    pub fn follow(&self) -> BoxFuture<'_, ()> {
         self.known.run(self.node.background(), self.metadata.client())
     }
 
     /// Fails with `TENANT_LIMIT` if a tenant of the user topic has no room for new records.
-    pub(crate) fn check_storage(&self, topic: &str, origin: Origin) -> Result<(), RequestError> {
+    pub fn check_storage(&self, topic: &str, origin: Origin) -> Result<(), RequestError> {
         let known = self.known.cached();
         let why = known
             .full

@@ -16,7 +16,7 @@ use crate::{access::RequestContext, error::RequestError};
 const READ: &str = "read the tenants";
 
 /// Counts one queue with a generated name until it is dropped.
-pub(crate) struct QueueSlot {
+pub struct QueueSlot {
     tenants: Arc<Tenants>,
     names: Vec<String>,
 }
@@ -42,7 +42,7 @@ fn queues_elsewhere(status: &TenantStatus, session: SessionId) -> u64 {
 
 impl Tenants {
     /// Counts a queue with a generated name that the caller declares on this broker. `None` if the caller has no tenant.
-    pub(crate) fn count_generated<'a>(
+    pub fn count_generated<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         session: SessionId,

@@ -46,7 +46,7 @@ struct Reporter {
 }
 
 /// Runs until the broker stops. While the cluster has no tenants, it sends no requests.
-pub(crate) async fn run(tenants: Arc<Tenants>) {
+pub async fn run(tenants: Arc<Tenants>) {
     let task = tenants.node.background().task("tenant usage").on_change(tenants.known.subscribe());
     task.every(INTERVAL)
         .min_pause(INTERVAL)

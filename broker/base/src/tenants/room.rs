@@ -11,12 +11,13 @@ use crate::{
 
 /// What a request would add under one name.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Addition<'a> {
-    pub(crate) name: &'a str,
+pub struct Addition<'a> {
+    /// The name of the topic or queue.
+    pub name: &'a str,
     /// New partitions of the topic with this name.
-    pub(crate) partitions: u32,
+    pub partitions: u32,
     /// Whether there would be a new queue with this name.
-    pub(crate) is_queue: bool,
+    pub is_queue: bool,
 }
 
 /// Why the tenant cannot get all of `additions`.
@@ -56,7 +57,7 @@ impl Tenants {
     }
 
     /// Fails if the quorum would now refuse one of `additions`. `action` names the request in the error.
-    pub(crate) fn check_room<'a>(
+    pub fn check_room<'a>(
         &'a self,
         ctx: &'a RequestContext,
         action: &'a str,

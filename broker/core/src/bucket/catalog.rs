@@ -4,18 +4,18 @@ use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    audit::Change,
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_metadata::State;
 use tidemill_offload::{Catalog, CatalogKey, StoreError};
 use tidemill_partition_log::tier;
 use tidemill_types::{ErrorCode, OFFSETS_TOPIC, restore::GroupOffsets};
 
 use super::{Bucket, Offload, unchanged};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    audit::Change,
-    deadline::Deadline,
-    error::RequestError,
-};
 
 /// Coordinators that are asked at once.
 const CONCURRENCY: usize = 8;

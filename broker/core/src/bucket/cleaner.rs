@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{config::BrokerConfig, metadata::live_brokers};
 use tidemill_offload::{PointKey, StoreError};
 use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
 use tidemill_runtime::{background::Next, retry::Backoff};
@@ -13,7 +14,6 @@ use tidemill_types::{
 };
 
 use super::{Bucket, Offload, catalog::CatalogError, fence};
-use crate::{config::BrokerConfig, metadata::live_brokers};
 
 /// The orphan scan lists the whole bucket, so it is rare. The first one is early enough for a broker that restarts daily.
 const FIRST_SCAN: Duration = Duration::from_hours(1);

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{config::BrokerConfig, error::RequestError};
 use tidemill_meta_client::MetaClient;
 use tidemill_offload::{Stamp, Store, StoreError};
 use tidemill_types::{
@@ -18,7 +19,6 @@ use super::{
     catalog::CatalogError,
     takeover::{self, RENEWAL_INTERVAL, Silence},
 };
-use crate::{config::BrokerConfig, error::RequestError};
 
 const ACTION: &str = "compare the bucket with the metadata";
 

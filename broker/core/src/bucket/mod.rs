@@ -19,12 +19,12 @@ mod unchanged;
 use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+};
+use tidemill_broker_topics::groups::Groups;
 use tidemill_offload::{BlockCache, CatalogKey, Store};
 use tidemill_types::{GroupName, LedgerId, restore::RestoreRecord};
-
-use crate::{
-    common::Common, groups::Groups, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
-};
 
 /// The cluster's object store, if it offloads or was restored.
 pub(crate) struct Bucket {
@@ -63,7 +63,7 @@ impl Health {
 
 #[derive(Clone, PartialEq, Eq)]
 struct Problem {
-    reason: crate::api::HealthReason,
+    reason: tidemill_broker_base::api::HealthReason,
     message: String,
 }
 

@@ -6,6 +6,12 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::HealthReason,
+    error::RequestError,
+    metadata::live_brokers,
+};
 use tidemill_offload::StoreError;
 use tidemill_proto::v1::OffloadStatus;
 use tidemill_runtime::background::Next;
@@ -14,12 +20,6 @@ use tokio::time::Instant;
 use super::{
     Bucket, Offload, Problem,
     catalog::{Allow, CatalogError},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::HealthReason,
-    error::RequestError,
-    metadata::live_brokers,
 };
 
 /// Longest time between two checks of a healthy store.

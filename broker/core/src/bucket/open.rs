@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    config::{BrokerConfig, ConfigError},
+    memory::Memory,
+};
 use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_offload::{BlockCache, Source, Store, StoreError};
 use tidemill_types::ClusterId;
 
 use super::{Bucket, fence::Fence, guard::PrefixGuard, recovery, restore};
-use crate::{
-    config::{BrokerConfig, ConfigError},
-    memory::Memory,
-};
 
 /// Why the bucket was not opened.
 pub(crate) enum OpenError {

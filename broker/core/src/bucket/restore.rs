@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
+use tidemill_broker_base::{config::BrokerConfig, error::RequestError};
 use tidemill_meta_client::MetaClient;
 use tidemill_offload::Location;
 use tidemill_partition_log::tier::restore::{PlanError, RestorePlan};
@@ -13,7 +14,6 @@ use tidemill_types::{
 };
 
 use super::{open::OpenError, recovery::Recovery};
-use crate::{config::BrokerConfig, error::RequestError};
 
 /// Delay between attempts to store the restored offsets.
 const RETRY_DELAY: Duration = Duration::from_millis(200);

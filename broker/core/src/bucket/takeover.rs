@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::metadata::live_brokers;
 use tidemill_offload::{CatalogKey, Stamp};
 use tidemill_runtime::background::Next;
 use tokio::time::Instant;
 
 use super::{Bucket, Offload, catalog::CatalogError, fence::Fence};
-use crate::metadata::live_brokers;
 
 /// The longest time between two renewals of the stamp.
 pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,6 +5,8 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
+use tidemill_broker_base::node::test_support::{CLUSTER, QUORUM_TIMEOUT, TempPath, system, without_grants};
+use tidemill_broker_topics::groups::test_support::{Parts, parts};
 use tidemill_offload::{BlockCache, Location, Store, StoreConfig};
 use tidemill_proto::v1::OffloadStatus;
 use tidemill_types::{
@@ -13,10 +15,6 @@ use tidemill_types::{
 };
 
 use super::{Bucket, Offload, monitor};
-use crate::{
-    groups::test_support::{Parts, parts},
-    node::test_support::{CLUSTER, QUORUM_TIMEOUT, TempPath, system, without_grants},
-};
 
 const OTHER_CLUSTER: &str = "6ba7b811-9dad-41d1-80b4-00c04fd430c8";
 

@@ -3,12 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::{FetchError, tier::OffloadError};
-use tidemill_proto::v1::PartitionTiers;
-use tidemill_types::Epoch;
-
-use super::Offload;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource},
     audit::Change,
     error::RequestError,
@@ -16,6 +11,11 @@ use crate::{
     peers::Forwarded,
     routing::{Call, Remote},
 };
+use tidemill_partition_log::{FetchError, tier::OffloadError};
+use tidemill_proto::v1::PartitionTiers;
+use tidemill_types::Epoch;
+
+use super::Offload;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, authorize, authorize_or_manage, permits},
+    api::exchanges::{ExchangeDeletion, ExchangeInfo, ExchangeSpec},
+    error::{RequestError, quoted},
+};
 use tidemill_metadata::limits::MAX_EXCHANGES;
 use tidemill_queue::keys::DECLARED_PREFIX;
 use tidemill_routing::{Hop, ON_REFUSAL, skips_refusals};
@@ -16,11 +21,6 @@ use super::{
     Exchanges,
     changes::{check_unreserved, invalid},
     features::check_hashing,
-};
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, authorize, authorize_or_manage, permits},
-    api::exchanges::{ExchangeDeletion, ExchangeInfo, ExchangeSpec},
-    error::{RequestError, quoted},
 };
 
 /// Attempts to declare an exchange that others delete at the same time.

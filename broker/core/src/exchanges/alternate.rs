@@ -1,6 +1,11 @@
 //! Authorizes the alternate of an exchange, and records its owner. An alternate gets the exchange's messages, so it needs the grants
 //! of a binding.
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+};
+use tidemill_broker_queues::OwnedRoute;
 use tidemill_routing::{Hop, Owner, owner_in, set_owner};
 use tidemill_types::{
     ErrorCode,
@@ -9,11 +14,6 @@ use tidemill_types::{
 };
 
 use super::Exchanges;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
-    queues::OwnedRoute,
-};
 
 impl Exchanges {
     /// Authorizes `config`, which replaces `old`, and adds the owner of its alternate. An alternate that stays keeps its owner.

@@ -3,6 +3,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize},
+    error::RequestError,
+    limits,
+    routing::with_retry_deadline,
+};
+use tidemill_broker_queues::{NewOwner, OwnedRoute};
 use tidemill_routing::{is_subscription, with_owner};
 use tidemill_types::{
     Claim, ErrorCode,
@@ -13,13 +20,6 @@ use tidemill_types::{
 use super::{
     Exchanges,
     changes::{check_unreserved, invalid},
-};
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize},
-    error::RequestError,
-    limits,
-    queues::{NewOwner, OwnedRoute},
-    routing::with_retry_deadline,
 };
 
 fn admit_source(ctx: &RequestContext, binding: &Binding) -> Result<(), RequestError> {

@@ -1,6 +1,15 @@
 //! Sends a change to the quorum, and waits until no broker routes without it.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    audit::{self, Outcome, outcome_of},
+    error::RequestError,
+    metadata::{dead_letter_routes::Removed, gate},
+    names::is_generated_queue_name,
+    quorum::Batchable,
+    routing::with_retry_deadline,
+};
 use tidemill_routing::can_remove_routes;
 use tidemill_types::{
     Claim, ErrorCode, Revision, Settings, Subcode,
@@ -13,15 +22,6 @@ use tidemill_types::{
 };
 
 use super::Exchanges;
-use crate::{
-    access::RequestContext,
-    audit::{self, Outcome, outcome_of},
-    error::RequestError,
-    metadata::{dead_letter_routes::Removed, gate},
-    names::is_generated_queue_name,
-    quorum::Batchable,
-    routing::with_retry_deadline,
-};
 
 /// The largest change, which keeps a command far below the limit of the quorum.
 const MAX_CHANGE_BYTES: usize = 1 << 20;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::{RequestError, quoted},
+};
 use tidemill_routing::{MAX_PATTERNS, Pattern, with_owner};
 use tidemill_types::exchange::{
     Binding, BindingRecord, ExchangeConfig, ExchangeKind, HASH_HEADER, MAX_KEY_LEN,
 };
 
 use super::{Exchanges, changes::invalid};
-use crate::{
-    access::RequestContext,
-    error::{RequestError, quoted},
-};
 
 pub(super) fn check_hashing(config: &ExchangeConfig) -> Result<(), RequestError> {
     let is_hashing = config.kind == ExchangeKind::ConsistentHash;

@@ -3,12 +3,7 @@
 use std::{ops::Bound, sync::Arc};
 
 use futures::future::BoxFuture;
-use tidemill_meta_client::MetaTable;
-use tidemill_routing::{Envelope, Exchange, Explanation, Hop, owned_forms, owner_in, set_owner, with_owner};
-use tidemill_types::exchange::{Binding, BindingRecord, Destination, ExchangeName, ExchangeRecord};
-
-use super::{Exchanges, message::check_keys, unknown_exchange};
-use crate::{
+use tidemill_broker_base::{
     access::{
         Permission, RequestContext, Resource, Work, authorize, may_describe, require_caller, sees_binding,
     },
@@ -20,6 +15,11 @@ use crate::{
     limits,
     names::is_generated_queue_name,
 };
+use tidemill_meta_client::MetaTable;
+use tidemill_routing::{Envelope, Exchange, Explanation, Hop, owned_forms, owner_in, set_owner, with_owner};
+use tidemill_types::exchange::{Binding, BindingRecord, Destination, ExchangeName, ExchangeRecord};
+
+use super::{Exchanges, message::check_keys, unknown_exchange};
 
 const DEFAULT_PAGE: usize = 1_000;
 const MAX_PAGE: usize = 10_000;
@@ -51,7 +51,7 @@ impl Exchanges {
         let policies = table.routing().virtual_hosts().resolve(
             record.name.as_str(),
             &record.config.settings,
-            crate::api::policies::Target::Exchange,
+            tidemill_broker_base::api::policies::Target::Exchange,
         );
         let alternate_owner = record.config.alternate.as_ref().and_then(|_| {
             let checked = self.catalog.check_route(table, Hop::Alternate(record).into());

@@ -15,16 +15,16 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, TopicId, exchange::Destination, trace::TraceContext};
-
-use super::{Exchanges, fifo::Owed, progress::Progress, retry::is_refusal};
-use crate::{
+use tidemill_broker_base::{
     access::{Principal, RequestContext},
     api::{Header, Record, exchanges::CopyHook},
     deadline::Deadline,
     error::RequestError,
-    queues::sends::copies::Target,
 };
+use tidemill_broker_queues::sends::copies::Target;
+use tidemill_types::{ErrorCode, TopicId, exchange::Destination, trace::TraceContext};
+
+use super::{Exchanges, fifo::Owed, progress::Progress, retry::is_refusal};
 
 /// A batch takes no further copy after this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -51,7 +51,7 @@ pub(super) struct Accepted {
     pub(super) is_told: bool,
     /// Whether every destination that refuses it is skipped.
     pub(super) skips_refusals: bool,
-    /// Whether it has a [`Deduplication`](crate::api::exchanges::Deduplication).
+    /// Whether it has a [`Deduplication`](tidemill_broker_base::api::exchanges::Deduplication).
     pub(super) is_deduplicated: bool,
     /// Set if it comes from the journal of a FIFO topic.
     pub(super) owed: Option<Arc<Owed>>,

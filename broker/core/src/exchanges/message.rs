@@ -3,19 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidemill_queue::{MAX_DELAY_MS, TTL_HEADER};
-use tidemill_routing::{BCC_HEADER, CC_HEADER, EXCHANGE_HEADER, Envelope};
-use tidemill_types::exchange::MAX_KEY_LEN;
-
-use crate::{
+use tidemill_broker_base::{
     api::{
         Header, Record,
         exchanges::{PublishTarget, RoutedMessage},
     },
     error::{RequestError, quoted},
     limits,
-    queues::{PRIORITY_HEADER, RESERVED_PREFIX, sends::once},
 };
+use tidemill_broker_queues::{PRIORITY_HEADER, RESERVED_PREFIX, sends::once};
+use tidemill_queue::{MAX_DELAY_MS, TTL_HEADER};
+use tidemill_routing::{BCC_HEADER, CC_HEADER, EXCHANGE_HEADER, Envelope};
+use tidemill_types::exchange::MAX_KEY_LEN;
 
 /// Headers of a message, which leaves room for the reserved ones.
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;

@@ -27,12 +27,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, Revision, Subcode};
-
-pub use self::publisher::{PublishEvents, Publisher};
-use self::{changes::RoutingChanges, fifo::FifoMachine, stopped::Monitor};
-pub(crate) use self::{fifo::JOURNAL, stopped::StoppedRoutes};
-use crate::{
+use tidemill_broker_base::{
     common::Common,
     coordinator::handle::Coordinators,
     error::{RequestError, quoted},
@@ -40,10 +35,15 @@ use crate::{
     metadata::Metadata,
     node::Node,
     ownership::Ownership,
-    queues::{Catalog, QueueCalls, Sends},
     quorum::Batches,
     routing::Router,
 };
+use tidemill_broker_queues::{Catalog, QueueCalls, Sends};
+use tidemill_types::{ErrorCode, Revision, Subcode};
+
+pub use self::publisher::{PublishEvents, Publisher};
+use self::{changes::RoutingChanges, fifo::FifoMachine, stopped::Monitor};
+pub(crate) use self::{fifo::JOURNAL, stopped::StoppedRoutes};
 
 /// A wait for memory that ends within this time is ordinary back-pressure, and is not reported.
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);

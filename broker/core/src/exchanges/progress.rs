@@ -3,15 +3,14 @@
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
-use tidemill_types::Subcode;
-use tokio::sync::{mpsc, watch};
-
-use crate::{
+use tidemill_broker_base::{
     api::exchanges::{PublishEvent, PublishOutcome},
     error::RequestError,
     memory::Charge,
     metrics::exchanges::ExchangeMetrics,
 };
+use tidemill_types::Subcode;
+use tokio::sync::{mpsc, watch};
 
 /// Whether a copy was stored. It was not if its destination no longer exists or was skipped.
 pub(super) type CopyResult = Result<bool, RequestError>;

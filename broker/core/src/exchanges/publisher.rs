@@ -4,6 +4,15 @@ use std::sync::{Arc, atomic::Ordering};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, Work, authorize, require_caller},
+    api::exchanges::{PublishEvent, PublishTarget, RoutedMessage},
+    error::{RequestError, quoted},
+    memory::{Charge, Holder},
+    routing::BACKOFF,
+};
+use tidemill_broker_queues::sends::copies::Target;
+use tidemill_broker_topics::produce::trace;
 use tidemill_types::{ErrorCode, TopicId, exchange::Destination};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -14,15 +23,6 @@ use super::{
     message,
     progress::Progress,
     unknown_exchange,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize, require_caller},
-    api::exchanges::{PublishEvent, PublishTarget, RoutedMessage},
-    error::{RequestError, quoted},
-    memory::{Charge, Holder},
-    produce::trace,
-    queues::sends::copies::Target,
-    routing::BACKOFF,
 };
 
 /// The most memory for the unfinished messages of one publisher.

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-
-use super::{Exchanges, message};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::exchanges::{PublishEvent, PublishOutcome, PublishTarget, RoutedMessage},
     error::RequestError,
     limits,
-    queues::sends::implicit,
     routing::with_retry_deadline,
 };
+use tidemill_broker_queues::sends::implicit;
+
+use super::{Exchanges, message};
 
 fn in_message(index: usize, error: RequestError) -> RequestError {
     let mut details = error.into_details();

@@ -1,8 +1,7 @@
 //! Decides whether a copy that was not stored waits or is refused.
 
+use tidemill_broker_base::{error::RequestError, full::Full, routing::leaves_doubt};
 use tidemill_types::{ErrorCode, Subcode};
-
-use crate::{error::RequestError, full::Full, routing::leaves_doubt};
 
 /// What is known about the publisher of a copy.
 #[derive(Clone, Copy, Debug)]

@@ -4,6 +4,8 @@
 use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::access::{Owners, Stop, owner_name};
+use tidemill_broker_queues::{OwnedRoute, all_queues};
 use tidemill_meta_client::MetaTable;
 use tidemill_proto::v1::RouteSummary;
 use tidemill_queue::{Options, keys};
@@ -13,10 +15,6 @@ use tidemill_types::{GroupRecord, Revision, exchange::ExchangeRecord, policy::Po
 use tokio::time::Instant;
 
 use super::{Exchanges, inspect::CHUNK};
-use crate::{
-    access::{Owners, Stop, owner_name},
-    queues::{OwnedRoute, all_queues},
-};
 
 /// The shortest time between two searches, except exact ones. A report for a request can be this old.
 const MIN_PAUSE: Duration = Duration::from_secs(1);

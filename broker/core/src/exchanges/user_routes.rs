@@ -1,15 +1,15 @@
 //! Tells which routes of a user are stopped, and which ones a change of the user would stop or restart.
 
 use futures::future::BoxFuture;
-use tidemill_proto::v1::{self, RouteSummary};
-use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials, UserName, UserRecord};
-
-use super::{Exchanges, stopped::add_route};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Stop, authorize, owner_name},
     api::UserChange,
     error::RequestError,
 };
+use tidemill_proto::v1::{self, RouteSummary};
+use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials, UserName, UserRecord};
+
+use super::{Exchanges, stopped::add_route};
 
 /// Only its grants matter: a new user owns no route, but all users inherit from a new user `*`.
 fn new_user(name: &UserName, grants: Vec<Grant>) -> UserRecord {

@@ -3,14 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-
-use super::{
-    Diagnostics,
-    evaluate::{Observations, evaluate},
-    finding::{Finding, Subject},
-    rebuild,
-};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::{HealthReason as Reason, HealthReport, Problem, Severity},
     deadline::Deadline,
@@ -18,6 +11,13 @@ use crate::{
     metadata::live_brokers,
     peers::Forwarded,
     routing::{Call, Remote},
+};
+
+use super::{
+    Diagnostics,
+    evaluate::{Observations, evaluate},
+    finding::{Finding, Subject},
+    rebuild,
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report that the quorum does not respond.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::api::HealthReason as Reason;
 use tidemill_types::erasure::ErasureTime;
 
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::HealthReason as Reason;
 
 pub(super) const OVERDUE: &str = "has kept deleted records for more than its half of the erasure time";
 /// The longest that a rewrite may take before it is reported.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_broker_base::api::{HealthReason as Reason, HealthReport, Problem, ReportedReason, Severity};
+
 use super::{
     finding::{Finding, MAX_PER_REASON, summarize},
     members::MemberObservations,
 };
-use crate::api::{HealthReason as Reason, HealthReport, Problem, ReportedReason, Severity};
 
 /// What a check has observed.
 #[derive(Default)]

@@ -2,12 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tidemill_types::{GroupName, PartitionId, TopicId};
-
-use crate::{
+use tidemill_broker_base::{
     api::{HealthReason as Reason, Problem},
     names::without_secret,
 };
+use tidemill_types::{GroupName, PartitionId, TopicId};
 
 /// A broker describes this many findings for each reason, and counts the rest.
 const EXAMPLES: usize = 3;

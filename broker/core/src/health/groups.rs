@@ -1,10 +1,11 @@
 //! Consumer groups whose unread records are deleted.
 
+use tidemill_broker_base::api::HealthReason as Reason;
+
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::HealthReason as Reason;
 
 impl Diagnostics {
     /// The warnings about the groups that this broker coordinates.

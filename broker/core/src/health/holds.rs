@@ -1,12 +1,12 @@
 //! Reports the holds that a restore has left. They make no request fail, so they are a warning.
 
+use tidemill_broker_base::api::HealthReason as Reason;
 use tidemill_types::hold::Holds;
 
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::HealthReason as Reason;
 
 impl Diagnostics {
     /// The holds, and the age of the oldest in seconds.

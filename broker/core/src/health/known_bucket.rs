@@ -3,6 +3,12 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    api::HealthReason as Reason,
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_metadata::FollowedTable;
 use tidemill_offload::StoreError;
 use tidemill_proto::v1::OffloadStatus;
@@ -16,12 +22,6 @@ use tidemill_types::{
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    api::HealthReason as Reason,
-    deadline::Deadline,
-    error::RequestError,
 };
 
 /// The time between two reads of the metadata while its changes are not announced. A request for the cluster's health reads it too.

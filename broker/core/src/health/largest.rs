@@ -4,16 +4,16 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
-use tidemill_types::{PartitionId, TopicId, tenant::rounded_size, text::shell_word};
-
-use super::{Diagnostics, limits::AskLargest};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe},
     api::{HealthReason as Reason, Problem},
     deadline::Deadline,
-    queues::sends::keepers::Keeper,
     routing::Scoped,
 };
+use tidemill_broker_queues::sends::keepers::Keeper;
+use tidemill_types::{PartitionId, TopicId, tenant::rounded_size, text::shell_word};
+
+use super::{Diagnostics, limits::AskLargest};
 
 /// Timeout for the sizes of a broker's partitions, and then again for their readers. It adds to the time of a whole check.
 const STEP_TIMEOUT: Duration = Duration::from_millis(600);

@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+    metadata::live_owner,
+};
+use tidemill_broker_topics::admin::members::member;
 use tidemill_proto::v1::ClusterStatusResponse;
 use tidemill_types::MemberId;
 
 use super::{Diagnostics, check::Purpose};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    admin::members::member,
-    error::RequestError,
-    metadata::live_owner,
-};
 
 impl Diagnostics {
     /// A status with only the members. `None` if the quorum responds, which the caller should then ask.

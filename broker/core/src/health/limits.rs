@@ -3,6 +3,13 @@
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::HealthReason as Reason,
+    error::RequestError,
+    peers::{Forwarded, Service},
+    routing::{AnyBroker, Scoped, declare_requests},
+};
 use tidemill_metadata::limits::MAX_CHAIN;
 use tidemill_runtime::open_files;
 use tidemill_types::{GroupName, PartitionId, usage::Usage};
@@ -12,13 +19,6 @@ use super::{
     check::{PEER_TIMEOUT, Purpose, no_report},
     finding::{Finding, Subject},
     largest::Stored,
-};
-use crate::{
-    access::RequestContext,
-    api::HealthReason as Reason,
-    error::RequestError,
-    peers::{Forwarded, Service},
-    routing::{AnyBroker, Scoped, declare_requests},
 };
 
 /// The first byte of this request among those of [`Service::Statistics`].
@@ -136,10 +136,10 @@ impl Diagnostics {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::routing::test_support::{bytes, response};
     use tidemill_types::TopicId;
 
     use super::*;
-    use crate::routing::test_support::{bytes, response};
 
     #[test]
     fn the_format_is_fixed() {

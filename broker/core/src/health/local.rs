@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{
+    access::RequestContext, api::HealthReason as Reason, availability::State, error::RequestError,
+};
 use tidemill_partition_log::{Activity, Failure};
 use tidemill_types::{ErrorCode, GroupName, Subcode};
 
@@ -11,7 +14,6 @@ use super::{
     members::LOG_BEHIND,
     shared::is_in_use,
 };
-use crate::{access::RequestContext, api::HealthReason as Reason, availability::State, error::RequestError};
 
 impl Diagnostics {
     /// Causes come before their effects.

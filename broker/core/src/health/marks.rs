@@ -1,10 +1,11 @@
 //! Consumer groups that wait at the marks of a growth.
 
+use tidemill_broker_base::api::HealthReason as Reason;
+
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::HealthReason as Reason;
 
 /// The partitions that a warning names.
 const LISTED: usize = 10;

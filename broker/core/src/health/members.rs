@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::api::HealthReason as Reason;
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::RepairStatus;
 use tidemill_types::{BookieState, tenant::rounded_size, usage::Usage};
 
 use super::finding::{Finding, Subject};
-use crate::api::HealthReason as Reason;
 
 /// The share of its disks that a bookie can still fill when health warns. It is what a large disk has left at 80%, but a small one
 /// refuses records earlier, to keep its headroom.

@@ -1,10 +1,11 @@
 //! Mirrors that do not follow their source.
 
+use tidemill_broker_base::api::{HealthReason as Reason, MirrorProblem, MirrorProblemKind};
+
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::{HealthReason as Reason, MirrorProblem, MirrorProblemKind};
 
 impl Diagnostics {
     /// A source that restarts or moves a partition causes these for a moment.

@@ -29,26 +29,16 @@ mod watch;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::Access, api::Problem, availability::Availability, common::Common, listeners::Directory,
+    metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+};
+use tidemill_broker_queues::{Machines, Mover, Sends};
+use tidemill_broker_topics::{groups::Groups, transactions::Transactions};
 
 use self::{known_bucket::Remembered, rebuild::RestoreState, watch::Suspects};
 pub(crate) use self::{limits::LIMITS_TAG, watch::run};
-use crate::{
-    access::Access,
-    api::Problem,
-    availability::Availability,
-    bucket::Offload,
-    common::Common,
-    exchanges::Exchanges,
-    groups::Groups,
-    listeners::Directory,
-    metadata::Metadata,
-    mirrors::Mirrors,
-    node::Node,
-    ownership::Ownership,
-    queues::{Machines, Mover, Sends},
-    routing::Router,
-    transactions::Transactions,
-};
+use crate::{bucket::Offload, exchanges::Exchanges, mirrors::Mirrors};
 
 /// Collects the failures of this broker's parts and of the other brokers.
 pub struct Diagnostics {
@@ -74,7 +64,7 @@ pub struct Diagnostics {
     /// The last warnings of the quorum's leader.
     warnings: Mutex<Vec<Problem>>,
     #[cfg(feature = "test-util")]
-    injected: Mutex<Option<crate::api::HealthReason>>,
+    injected: Mutex<Option<tidemill_broker_base::api::HealthReason>>,
 }
 
 impl Diagnostics {

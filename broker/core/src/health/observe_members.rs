@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures::future::join_all;
+use tidemill_broker_base::{access::RequestContext, api::Problem, deadline::Deadline};
+use tidemill_broker_topics::admin::status::quorum;
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::MetaStatus;
 use tidemill_types::{
@@ -15,7 +17,6 @@ use super::{
     check::{Purpose, QUORUM_TIMEOUT},
     members::{Asked, Bookie, LedgerCounts, MemberObservations, QuorumMember},
 };
-use crate::{access::RequestContext, admin::status::quorum, api::Problem, deadline::Deadline};
 
 impl Diagnostics {
     /// Also returns the warnings of the quorum's leader. Without a leader these are the last known ones, so that an election

@@ -1,5 +1,6 @@
 //! What a restore of the metadata quorum has left to do.
 
+use tidemill_broker_base::{api::HealthReason as Reason, deadline::Deadline};
 use tidemill_types::{
     rebuild::{NO_BOOKIE_DATA, RebuildStatus},
     restore::DRILL_NOTICE,
@@ -10,7 +11,6 @@ use super::{
     check::{Purpose, QUORUM_TIMEOUT},
     finding::{Finding, Subject},
 };
-use crate::{api::HealthReason as Reason, deadline::Deadline};
 
 /// What the quorum knows about a restore.
 #[derive(Clone)]

@@ -1,12 +1,12 @@
 //! Routes that a revocation has stopped.
 
+use tidemill_broker_base::api::HealthReason as Reason;
 use tidemill_proto::v1::RouteSummary;
 
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::api::HealthReason as Reason;
 
 impl Diagnostics {
     /// One finding for each owner. It names no route, because the caller may not be allowed to describe its ends.

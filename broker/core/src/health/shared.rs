@@ -1,5 +1,6 @@
 //! The failures that follow from the metadata, and so are the same on every broker.
 
+use tidemill_broker_base::{api::HealthReason as Reason, metadata::live_owner};
 use tidemill_meta_client::MetaTable;
 use tidemill_types::{BookieState, MemberRole, PartitionId, Replication, TopicId};
 
@@ -7,7 +8,6 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::{api::HealthReason as Reason, metadata::live_owner};
 
 impl Diagnostics {
     pub(super) fn shared_findings(&self) -> Vec<Finding> {

@@ -1,5 +1,6 @@
 //! Writes that keep taking seconds.
 
+use tidemill_broker_base::api::HealthReason as Reason;
 use tidemill_ledger::SlowWrites;
 
 use super::{
@@ -7,7 +8,6 @@ use super::{
     finding::{Finding, Subject},
     shared::is_in_use,
 };
-use crate::api::HealthReason as Reason;
 
 impl Diagnostics {
     pub(super) fn slow_writes(&self) -> Vec<Finding> {

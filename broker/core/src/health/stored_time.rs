@@ -2,17 +2,17 @@
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    api::HealthReason as Reason,
+    error::RequestError,
+};
 use tidemill_runtime::defaults::CLOCK_TOLERANCE;
 use tidemill_types::meta::ControlAction;
 
 use super::{
     Diagnostics,
     finding::{Finding, Subject},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    api::HealthReason as Reason,
-    error::RequestError,
 };
 
 /// A smaller lead is over before an administrator could act.

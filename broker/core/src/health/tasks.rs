@@ -1,6 +1,7 @@
 //! Background tasks that keep failing.
 
 use jiff::Timestamp;
+use tidemill_broker_base::{access::RequestContext, api::HealthReason as Reason};
 use tidemill_runtime::background::Failure;
 use tidemill_types::user::ResourceKind;
 
@@ -8,7 +9,6 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
-use crate::{access::RequestContext, api::HealthReason as Reason};
 
 impl Diagnostics {
     /// Suspects, so that a task has time to retry after an outage. There are none without a session: most tasks need the
@@ -37,8 +37,9 @@ fn of_task(ctx: &RequestContext, failure: &Failure) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::node::test_support::{system, without_grants};
+
     use super::*;
-    use crate::node::test_support::{system, without_grants};
 
     #[tokio::test]
     async fn only_an_administrator_sees_the_error() {

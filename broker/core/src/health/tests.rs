@@ -1,5 +1,9 @@
 use std::{env, fs, path::Path, time::Duration};
 
+use tidemill_broker_base::{
+    api::{HealthReason as Reason, HealthReport, Severity},
+    metrics::health::HealthMetrics,
+};
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::RepairStatus;
 use tidemill_runtime::Metrics;
@@ -9,10 +13,6 @@ use super::{
     evaluate::{Observations, evaluate},
     finding::{Finding, Subject},
     members::{Asked, Bookie, LedgerCounts, MemberObservations},
-};
-use crate::{
-    api::{HealthReason as Reason, HealthReport, Severity},
-    metrics::health::HealthMetrics,
 };
 
 const DISK: DiskSpace = DiskSpace {

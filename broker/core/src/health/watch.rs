@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{access::RequestContext, api::HealthReason as Reason, deadline::Deadline};
 use tidemill_runtime::background::Next;
 use tidemill_types::PartitionId;
 use tokio::time::Instant;
@@ -15,7 +16,6 @@ use super::{
     finding::{Finding, Subject, summarize},
     shared::without_owner,
 };
-use crate::{access::RequestContext, api::HealthReason as Reason, deadline::Deadline};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The time between two checks for the metric. Each asks every member.

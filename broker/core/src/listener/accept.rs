@@ -4,6 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
+use tidemill_broker_base::{access::ListenerName, deadline::Deadline, error::RequestError, memory::Holder};
 use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket, tls::Peer};
 use tokio::{
     task::{JoinError, JoinSet},
@@ -15,10 +16,7 @@ use super::{
     Authentication, ClientSocket, OnAbort, Operation, Policy, QuotaPolicy, Session, Tracked, Transport,
     closing, operation::Operations,
 };
-use crate::{
-    access::ListenerName, broker::BrokerSlot, deadline::Deadline, error::RequestError, fronts::FrontContext,
-    memory::Holder,
-};
+use crate::{broker::BrokerSlot, fronts::FrontContext};
 
 /// Pause after a failed accept, which usually means that the process has no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

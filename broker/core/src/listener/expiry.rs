@@ -2,13 +2,13 @@
 
 use std::time::SystemTime;
 
-use tokio_util::sync::CancellationToken;
-
-use super::Session;
-use crate::{
+use tidemill_broker_base::{
     access::{CLOCK_CHECK, GRACE},
     error::RequestError,
 };
+use tokio_util::sync::CancellationToken;
+
+use super::Session;
 
 impl Session {
     /// Drains the connection when the certificate that its requests authenticate with expires. Unlike a token, a renewed

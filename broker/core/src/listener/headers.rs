@@ -2,10 +2,10 @@
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, header};
+use tidemill_broker_base::{access::Credentials, error::RequestError};
 use tidemill_types::ErrorCode;
 
 use super::Request;
-use crate::{access::Credentials, error::RequestError};
 
 impl Request<'_> {
     /// Authenticates with Basic credentials, a bearer token, or else the connection's certificate.

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_runtime::defaults::CONNECTION_WINDOW;
-use tokio::time::Instant;
-
-use crate::{
+use tidemill_broker_base::{
     deadline::Deadline,
     error::RequestError,
     memory::{Charge, Direction, Holder, Memory},
 };
+use tidemill_runtime::defaults::CONNECTION_WINDOW;
+use tokio::time::Instant;
 
 /// Reserves memory for one connection, which gets only a part of each pool. If its client stalls while others wait for that
 /// memory, the connection is closed.

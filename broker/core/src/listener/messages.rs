@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-
-use super::{Meter, meter::SMALL, window::Window};
-use crate::{
+use tidemill_broker_base::{
     access::{Patience, Pause, Quota},
     deadline::Deadline,
     error::RequestError,
 };
+
+use super::{Meter, meter::SMALL, window::Window};
 
 /// The longest wait of a message for which its connection's window has no room.
 const CROWDED_WAIT: Duration = Duration::from_millis(100);

@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::access::{Principal, Quota};
+
 use super::Traffic;
-use crate::access::{Principal, Quota};
 
 /// The longest pause that a client is told, and after which its quota is read again.
 const MAX_PAUSE: Duration = Duration::from_secs(3);

@@ -6,8 +6,7 @@ use std::{
 };
 
 use prometheus_client::metrics::counter::Counter;
-
-use crate::{access::ListenerName, metrics::listeners::ListenerMetrics};
+use tidemill_broker_base::{access::ListenerName, metrics::listeners::ListenerMetrics};
 
 /// What quotas have to know about an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

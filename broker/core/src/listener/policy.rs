@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::access::ListenerName;
 use tidemill_runtime::net::tls::Protocol;
 
 use super::Traffic;
-use crate::access::ListenerName;
 
 /// How a listener treats sessions and requests.
 #[derive(Clone, Debug)]

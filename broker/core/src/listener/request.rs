@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{MessageMeter, Meter, Operation, QuotaPolicy, Session};
-use crate::{
+use tidemill_broker_base::{
     access::{Bill, CredentialName, Credentials, Patience, Pause, Principal, Quota, RequestContext},
     deadline::Deadline,
     error::RequestError,
 };
+
+use super::{MessageMeter, Meter, Operation, QuotaPolicy, Session};
 
 /// The longest that a request waits under a policy that refuses.
 const MAX_WAIT: Duration = Duration::from_secs(1);

@@ -3,18 +3,18 @@
 use std::{collections::HashMap, sync::Arc, time::SystemTime};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::{Access, Client, ConnectionPermit, Principal, RequestContext},
+    deadline::Deadline,
+    error::RequestError,
+    memory::Charge,
+};
 use tidemill_runtime::net::{Admission, ConnectionInfo};
 use tidemill_types::ErrorCode;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Affinity, Authentication, Listener, Operation, Request, SessionMemory, window::Window};
-use crate::{
-    access::{Access, Client, ConnectionPermit, Principal, RequestContext},
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-};
 
 /// One connection of a [`Listener`].
 pub struct Session {
@@ -95,7 +95,7 @@ impl Session {
     }
 
     /// Lets administrators inspect and close the connection through any broker.
-    pub fn set_managed(&self, connection: &Arc<impl crate::api::ManagedConnection + 'static>) {
+    pub fn set_managed(&self, connection: &Arc<impl tidemill_broker_base::api::ManagedConnection + 'static>) {
         let connection = Arc::downgrade(connection);
         self.client.set_managed(connection);
     }

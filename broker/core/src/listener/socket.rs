@@ -6,6 +6,7 @@ use std::{
     task::{Context, Poll, ready},
 };
 
+use tidemill_broker_base::memory::{Direction, Holder};
 use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -14,7 +15,6 @@ use tokio::{
 };
 
 use super::closing::LentSocket;
-use crate::memory::{Direction, Holder};
 
 /// The connection of a [`Session`](super::Session).
 pub type ClientSocket = Restricted<Tracked>;

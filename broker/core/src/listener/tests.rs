@@ -4,6 +4,17 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, channel::mpsc};
+use tidemill_broker_base::{
+    access::{
+        Access, GRACE, ListenerName, Method, Principal,
+        metrics::AccessMetrics,
+        test_users::{authenticate, expired_user, user},
+    },
+    config::BrokerConfig,
+    deadline::Deadline,
+    error::RequestError,
+    stop::StopTokens,
+};
 use tidemill_runtime::{
     Metrics,
     net::{ConnectionInfo, Socket, tls::Protocol},
@@ -13,19 +24,7 @@ use tokio::{io::AsyncReadExt, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{
-    access::{
-        Access, GRACE, ListenerName, Method, Principal,
-        metrics::AccessMetrics,
-        test_users::{authenticate, expired_user, user},
-    },
-    broker::BrokerSlot,
-    config::BrokerConfig,
-    deadline::Deadline,
-    error::RequestError,
-    fronts::FrontContext,
-    stop::StopTokens,
-};
+use crate::{broker::BrokerSlot, fronts::FrontContext};
 
 const PER_REQUEST: Authentication = Authentication::PerRequest { recount_after_expiry: false };
 
@@ -34,7 +33,7 @@ fn listener(authentication: Authentication, quota: QuotaPolicy) -> (Arc<Listener
     let access = Access::new(&BrokerConfig::default(), &AccessMetrics::default()).unwrap();
     let slot = BrokerSlot::new(
         access,
-        crate::memory::Memory::new(&BrokerConfig::default()),
+        tidemill_broker_base::memory::Memory::new(&BrokerConfig::default()),
         tokens.stopping.clone(),
     );
     let context = FrontContext::new("b", slot, tokens, Metrics::new());

@@ -5,9 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
+use tidemill_broker_base::memory::{Charge, Holder, Pool};
 use tidemill_runtime::defaults::{CONNECTION_WINDOW, STREAM_WINDOW};
-
-use crate::memory::{Charge, Holder, Pool};
 
 /// The part of the window that waiting messages may fill.
 const ROOM: u64 = CONNECTION_WINDOW as u64 / 4 * 3;

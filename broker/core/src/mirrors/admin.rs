@@ -1,6 +1,12 @@
 //! Creates, changes and deletes mirrors, and requests promotions and resyncs.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
+    api::ApplyMirror,
+    audit::{self, control_outcome},
+    error::{RequestError, quoted},
+};
 use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode, Subcode, TopicName,
@@ -10,12 +16,6 @@ use tidemill_types::{
 };
 
 use super::{Mirrors, cutover::NEVER_COPIED};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe},
-    api::ApplyMirror,
-    audit::{self, control_outcome},
-    error::{RequestError, quoted},
-};
 
 pub(super) fn unknown_mirror(name: &str) -> RequestError {
     RequestError::new(ErrorCode::UnknownTopic, format!("mirror {} does not exist", quoted(name)))
@@ -159,7 +159,12 @@ impl Mirrors {
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             admit(ctx, name)?;
-            RequestError::check_count("topics", resync.topics.len(), 1, crate::limits::MAX_CONTROL_ITEMS)?;
+            RequestError::check_count(
+                "topics",
+                resync.topics.len(),
+                1,
+                tidemill_broker_base::limits::MAX_CONTROL_ITEMS,
+            )?;
             let table = self.read_table(ctx).await?;
             resync.check(&table.mirrors.get(name).ok_or_else(|| unknown_mirror(name))?.spec)?;
             match self.change(ctx, ("resync topics of", name), MirrorChange::Resync(resync), false).await? {
@@ -215,8 +220,9 @@ impl Mirrors {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{access::test_users::granted, deadline::Deadline};
+
     use super::*;
-    use crate::{access::test_users::granted, deadline::Deadline};
 
     #[tokio::test]
     async fn only_a_manager_of_the_cluster_changes_mirrors() {

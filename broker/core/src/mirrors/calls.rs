@@ -7,17 +7,17 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_group::{Committed, NotCopied};
-use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId, TopicId};
-
-use super::{Mirrors, details::Details, ends::OwnerEnd, status::Report};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, require_broker},
     api::JobPosition,
     error::RequestError,
     peers::{Forwarded, Service},
     routing::{AnyBroker, Owner, Request, Scoped, Target, declare_requests},
 };
+use tidemill_group::{Committed, NotCopied};
+use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId, TopicId};
+
+use super::{Mirrors, details::Details, ends::OwnerEnd, status::Report};
 
 /// The longest that one request takes, so that a broker that hangs holds up no other topic.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -123,10 +123,10 @@ impl Mirrors {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::routing::test_support::{bytes, response};
     use tidemill_types::Offset;
 
     use super::*;
-    use crate::routing::test_support::{bytes, response};
 
     #[test]
     fn the_format_of_requests_is_fixed() {

@@ -5,6 +5,11 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{MirrorProblem, MirrorProblemKind as Kind, SourcePositions, SourceTopics},
+    error::RequestError,
+};
 use tidemill_runtime::MirrorRules;
 use tidemill_types::{
     Offset, PartitionId, TopicId, TopicName, Version,
@@ -20,11 +25,6 @@ use super::{
     plan,
     promotion::Readiness,
     table::OwnTopic,
-};
-use crate::{
-    access::RequestContext,
-    api::{MirrorProblem, MirrorProblemKind as Kind, SourcePositions, SourceTopics},
-    error::RequestError,
 };
 
 /// The blocker of a topic that is ready itself.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::api::{MAX_MIRROR_NAMES, MAX_MIRROR_PROBLEMS, MirrorGroupStatus, MirrorProblem};
 use tidemill_types::TopicName;
 
 use super::Mirrors;
-use crate::api::{MAX_MIRROR_NAMES, MAX_MIRROR_PROBLEMS, MirrorGroupStatus, MirrorProblem};
 
 /// What a mirror's leader knows. The order of the fields is the format between brokers.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -48,8 +48,9 @@ pub(super) fn keep_some_of_each_kind(problems: &mut Vec<MirrorProblem>) {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::api::MirrorProblemKind as Kind;
+
     use super::{super::lead::problem, *};
-    use crate::api::MirrorProblemKind as Kind;
 
     #[test]
     fn many_blocked_topics_do_not_hide_a_warning() {

@@ -5,18 +5,18 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tidemill_partition_log::WriteMode;
-use tidemill_types::{Epoch, Offset, PartitionId, TopicRecord, mirror};
-use uuid::Uuid;
-
-use super::{Mirrors, calls::Ends};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     deadline::Deadline,
     error::RequestError,
     limits::MAX_CONTROL_ITEMS,
     routing::Target,
 };
+use tidemill_partition_log::WriteMode;
+use tidemill_types::{Epoch, Offset, PartitionId, TopicRecord, mirror};
+use uuid::Uuid;
+
+use super::{Mirrors, calls::Ends};
 
 /// How long an owner waits for a takeover, and for the writes in flight.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,7 +68,7 @@ impl Mirrors {
         names: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<Blocker>, RequestError>> {
         Box::pin(async move {
-            crate::access::require_caller(ctx)?;
+            tidemill_broker_base::access::require_caller(ctx)?;
             RequestError::check_count("names", names.len(), 0, MAX_CONTROL_ITEMS)?;
             self.metadata.refresh_metadata(ctx).await?;
             let (mut results, mut topics) = (Vec::<Blocker>::new(), Vec::<Arc<TopicRecord>>::new());

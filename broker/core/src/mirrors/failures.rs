@@ -1,12 +1,12 @@
 //! What keeps mirrors from copying, as far as this broker knows without a request.
 
+use tidemill_broker_base::api::{MirrorProblem, MirrorProblemKind};
 use tidemill_types::{
     PartitionId, TopicId,
     mirror::{MirrorState, StopReason},
 };
 
 use super::Mirrors;
-use crate::api::{MirrorProblem, MirrorProblemKind};
 
 impl Mirrors {
     /// The mirrors that this broker leads and whose source it cannot reach, each with the error.

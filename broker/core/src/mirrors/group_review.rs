@@ -3,6 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{
+        MAX_MIRROR_NAMES, MirrorGroupState, MirrorGroupStatus, MirrorProblem, MirrorProblemKind, SourceGroup,
+        SourcePositions,
+    },
+    error::{RequestError, quoted},
+};
 use tidemill_types::{GroupName, PartitionId, TopicId, TopicName, mirror::MirrorRecord, user::NamePattern};
 
 use super::{
@@ -12,14 +20,6 @@ use super::{
     positions::{CONCURRENCY, Findings},
     table::OwnTopic,
     trials::{Ahead, Offsets},
-};
-use crate::{
-    access::RequestContext,
-    api::{
-        MAX_MIRROR_NAMES, MirrorGroupState, MirrorGroupStatus, MirrorProblem, MirrorProblemKind, SourceGroup,
-        SourcePositions,
-    },
-    error::{RequestError, quoted},
 };
 
 const GROUPS_PER_REQUEST: usize = 100;
@@ -141,7 +141,7 @@ impl GroupReview<'_> {
                 all.push((MirrorGroupState::NotCopied, group));
             } else if ahead.contains(&group.name) {
                 all.push((MirrorGroupState::Ahead, group));
-            } else if crate::names::check_not_generated(&group.name).is_ok()
+            } else if tidemill_broker_base::names::check_not_generated(&group.name).is_ok()
                 && group.offsets.iter().any(|offset| self.copied.contains_key(&offset.topic))
             {
                 all.push((MirrorGroupState::Copied, group));

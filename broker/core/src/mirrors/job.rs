@@ -3,6 +3,12 @@
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation, JobPosition, JobTopic},
+    error::RequestError,
+    memory::Charge,
+};
+use tidemill_broker_topics::fetch::Fetch;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_proto::v1;
 use tidemill_types::{
@@ -21,12 +27,6 @@ use super::{
     calls::ListPositions,
     ends::{partitions, settled},
     round_context,
-};
-use crate::{
-    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation, JobPosition, JobTopic},
-    error::RequestError,
-    fetch::Fetch,
-    memory::Charge,
 };
 
 type Reply<'a, T> = BoxFuture<'a, Result<T, RequestError>>;

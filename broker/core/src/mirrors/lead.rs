@@ -5,6 +5,11 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{MirrorGroupStatus, MirrorProblem, MirrorProblemKind},
+    error::RequestError,
+};
 use tidemill_kafka_client::client::SourceError;
 use tidemill_types::{
     Epoch, ErrorCode, Offset, PartitionId, TopicId, TopicName, Version,
@@ -15,11 +20,6 @@ use tokio::time::Instant;
 use super::{
     Mirrors, admin::unknown_mirror, cutover::Selection, schema_gate::SchemaGate, shortened, table::Table,
     trials::GroupsAhead,
-};
-use crate::{
-    access::RequestContext,
-    api::{MirrorGroupStatus, MirrorProblem, MirrorProblemKind},
-    error::RequestError,
 };
 
 /// The partition of the offsets topic that makes a broker the leader, and its epoch.

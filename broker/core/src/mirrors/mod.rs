@@ -42,28 +42,27 @@ mod work;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{CopyProgress, MirrorWork},
+    common::Common,
+    deadline::Deadline,
+    follower::Follower,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
+    routing::Router,
+    schemas::Schemas,
+    tenants::Tenants,
+};
+use tidemill_broker_queues::QueueAdmin;
+use tidemill_broker_topics::{fetch::Reads, groups::Groups};
 use tidemill_types::{Epoch, PartitionId};
 use tokio::sync::{Notify, watch};
 
 pub(crate) use self::work::run;
 pub use self::{job::MirrorJob, tools::SourceTools};
 use self::{lead::Lead, table::StoredMirrors};
-use crate::{
-    access::RequestContext,
-    api::{CopyProgress, MirrorWork},
-    common::Common,
-    deadline::Deadline,
-    fetch::Reads,
-    follower::Follower,
-    groups::Groups,
-    metadata::Metadata,
-    node::Node,
-    ownership::Ownership,
-    queues::QueueAdmin,
-    routing::Router,
-    schemas::Schemas,
-    tenants::Tenants,
-};
 
 /// Timeout of one round of work that no client waits for.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(20);

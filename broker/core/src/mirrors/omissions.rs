@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_types::TopicName;
-
-use super::lead::problem;
-use crate::{
+use tidemill_broker_base::{
     api::{ChangedSetting, MirrorProblem, MirrorProblemKind as Kind, SettingDifferences, SkippedTopic},
     error::quoted,
 };
+use tidemill_types::TopicName;
+
+use super::lead::problem;
 
 /// Skipped keys that a warning names.
 const MAX_SKIPPED: usize = 12;

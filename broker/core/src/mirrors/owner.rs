@@ -3,6 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    api::{CopyProgress, MirrorPartitionStatus, MirroredPartition},
+    error::RequestError,
+    tenants::Origin,
+};
 use tidemill_types::{
     Offset, TopicId,
     growth::{GROWTH_LEVEL, Growths},
@@ -10,11 +15,6 @@ use tidemill_types::{
 };
 
 use super::{Mirrors, round_context, shortened};
-use crate::{
-    api::{CopyProgress, MirrorPartitionStatus, MirroredPartition},
-    error::RequestError,
-    tenants::Origin,
-};
 
 impl Mirrors {
     /// Checks that the partition may take more records. A full tenant makes the mirror wait, and its lag grows.

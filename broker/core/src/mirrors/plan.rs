@@ -2,6 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use tidemill_broker_base::{
+    api::{MirrorProblemKind, SettingDifferences, SourceTopic},
+    config::BrokerConfig,
+    error::quoted,
+    metadata::gate::permit_change,
+};
 use tidemill_types::{
     ClusterId, TopicConfig, TopicId, TopicName, TopicRecord,
     gate::{Guard, Permit},
@@ -14,12 +20,6 @@ use tidemill_types::{
 use uuid::Uuid;
 
 use super::settings;
-use crate::{
-    api::{MirrorProblemKind, SettingDifferences, SourceTopic},
-    config::BrokerConfig,
-    error::quoted,
-    metadata::gate::permit_change,
-};
 
 /// The local topic with the name of a source's topic.
 pub(super) struct LocalTopic {

@@ -6,6 +6,12 @@ use std::{
 };
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, MirrorProblem, MirrorProblemKind, SourcePositions},
+    error::RequestError,
+    peers::Service,
+};
 use tidemill_group::{Committed, NotCopied};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{
@@ -24,12 +30,6 @@ use super::{
     promotion::source_has_grown,
     round_context,
     table::{OwnTopic, Table},
-};
-use crate::{
-    access::RequestContext,
-    api::{Isolation, MirrorProblem, MirrorProblemKind, SourcePositions},
-    error::RequestError,
-    peers::Service,
 };
 
 /// A request to a coordinator takes no further offset once it has about this many bytes.
@@ -353,7 +353,7 @@ fn select(
             }
         }
         // Such a name belongs to a connection of the source, and cannot be stored here.
-        if !offsets.is_empty() && crate::names::check_not_generated(&group.name).is_ok() {
+        if !offsets.is_empty() && tidemill_broker_base::names::check_not_generated(&group.name).is_ok() {
             let list = if group.is_queue { &mut queues } else { &mut groups };
             list.push((group.name.clone(), offsets));
         }

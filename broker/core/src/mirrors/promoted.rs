@@ -1,13 +1,13 @@
 //! Whether a client may have come from a mirror's source.
 
 use futures::future::BoxFuture;
-use tidemill_types::mirror::{MirrorState, MirrorTopic};
-
-use super::Mirrors;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Work, permits},
     error::RequestError,
 };
+use tidemill_types::mirror::{MirrorState, MirrorTopic};
+
+use super::Mirrors;
 
 impl Mirrors {
     /// Whether the caller may write to a promoted topic, even if its mirror was deleted since.

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_runtime::background::Next;
 use tidemill_types::{
     OFFSETS_TOPIC, Offset, TopicId, TopicRecord,
@@ -18,7 +19,6 @@ use super::{
     round_context,
     table::OwnTopic,
 };
-use crate::{access::RequestContext, error::RequestError};
 
 /// How soon a step that could not be taken is tried again.
 const INTERVAL: Duration = Duration::from_millis(500);

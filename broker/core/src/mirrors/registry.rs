@@ -5,16 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
-use tidemill_proto::v1;
-use tidemill_types::{
-    ErrorCode,
-    mirror::{MirrorRecord, MirrorState, PromotionMode},
-    schema::{ImportStep, SchemaPosition},
-};
-use tokio::time::Instant;
-
-use super::{MirrorJob, Mirrors, lead::problem, round_context, table::Table};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Work},
     api::{
         MAX_MIRROR_PROBLEMS, MirrorProblem, MirrorProblemKind as Kind,
@@ -25,6 +16,15 @@ use crate::{
     error::RequestError,
     schemas::{Importer, Upstream},
 };
+use tidemill_proto::v1;
+use tidemill_types::{
+    ErrorCode,
+    mirror::{MirrorRecord, MirrorState, PromotionMode},
+    schema::{ImportStep, SchemaPosition},
+};
+use tokio::time::Instant;
+
+use super::{MirrorJob, Mirrors, lead::problem, round_context, table::Table};
 
 /// How long a client waits for a schema that only the source has.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);

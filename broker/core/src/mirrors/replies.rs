@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::api::{MirrorGroupStatus, MirrorPartitionStatus, MirrorProblem};
 use tidemill_proto::v1;
 use tidemill_types::mirror::{MirrorRecord, MirrorState, PromotionMode};
 
 use super::table::OwnTopic;
-use crate::api::{MirrorGroupStatus, MirrorPartitionStatus, MirrorProblem};
 
 /// A lag, coarse enough not to change in a steady state.
 pub(super) fn lag_bucket(lag_ms: u64) -> &'static str {

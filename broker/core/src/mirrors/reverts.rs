@@ -1,6 +1,11 @@
 //! Finds the promoted topics that a revert has made read-only.
 
 use futures::future::join_all;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{MirrorProblem, MirrorProblemKind as Kind},
+    error::RequestError,
+};
 use tidemill_types::{
     ErrorCode, PartitionId,
     meta::{ControlAnswer, ControlQuery},
@@ -14,11 +19,6 @@ use super::{
     lead::problem,
     positions::CONCURRENCY,
     table::Table,
-};
-use crate::{
-    access::RequestContext,
-    api::{MirrorProblem, MirrorProblemKind as Kind},
-    error::RequestError,
 };
 
 const FINISHED: &str = "it was reverted to the source, and is read-only here; resync it to mirror it again, or set \

@@ -1,8 +1,7 @@
 //! What a leader knows about the copy of its source's registry, and when that allows a planned promotion. Pure.
 
+use tidemill_broker_base::api::{MirrorProblem, MirrorProblemKind};
 use tokio::time::Instant;
-
-use crate::api::{MirrorProblem, MirrorProblemKind};
 
 #[derive(Default)]
 pub(super) struct SchemaGate {

@@ -2,15 +2,14 @@
 
 use std::collections::HashMap;
 
-pub(super) use tidemill_kafka_client::settings::value_of;
-use tidemill_topic_config::{Defaults, deletions};
-use tidemill_types::{FieldError, TopicConfig};
-
-use crate::{
+use tidemill_broker_base::{
     api::{SettingDifferences, SourceSetting},
     config::BrokerConfig,
     topic_config,
 };
+pub(super) use tidemill_kafka_client::settings::value_of;
+use tidemill_topic_config::{Defaults, deletions};
+use tidemill_types::{FieldError, TopicConfig};
 
 /// [`tidemill_kafka_client::settings::copy`], with the replication clamped to what the cluster can hold. A default retention
 /// stays a default if this cluster has the same, so that it waits for the topic's queues after a promotion.
@@ -50,12 +49,12 @@ pub(super) fn overridden(
 
 #[cfg(test)]
 pub(super) mod tests {
+    use tidemill_broker_base::topic_settings::{DELETE_ON_ACK, MERGE_BATCHES};
     use tidemill_kafka_client::settings::setting_differences;
     use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW};
     use tidemill_types::mirror::READ_ONLY;
 
     use super::*;
-    use crate::topic_settings::{DELETE_ON_ACK, MERGE_BATCHES};
 
     const POLICY: &str = "cleanup.policy";
     const TIMESTAMP_TYPE: &str = "message.timestamp.type";

@@ -1,17 +1,17 @@
 //! Lets a topic continue without a batch that cannot be copied.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::StoppedBatch,
+    error::{RequestError, quoted},
+};
 use tidemill_types::{
     ErrorCode,
     mirror::{LostOffsets, MirrorState, MirrorStep, StopReason, check_mirror_name},
 };
 
 use super::{Mirrors, admin::unknown_mirror};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::StoppedBatch,
-    error::{RequestError, quoted},
-};
 
 /// Whether the topic waits for `batch` to be skipped. False if its lost offsets already reach beyond that, as after a skip.
 fn is_due(state: &MirrorState, lost: &[LostOffsets], batch: StoppedBatch) -> Result<bool, RequestError> {

@@ -4,6 +4,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, Work, authorize, may_describe},
+    api::{MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind},
+    error::RequestError,
+    routing::Target,
+};
 use tidemill_partition_log::WriteMode;
 use tidemill_proto::v1;
 use tidemill_types::{
@@ -20,12 +26,6 @@ use super::{
     lead::problem,
     replies,
     table::{OwnTopic, Table},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize, may_describe},
-    api::{MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind},
-    error::RequestError,
-    routing::Target,
 };
 
 /// The longest that a report waits for this broker's logs to take writes after a promotion.

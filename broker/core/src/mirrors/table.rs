@@ -3,6 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    follower::{self, Page, read_pages},
+    limits::MAX_PARTITIONS,
+    metadata::Metadata,
+};
 use tidemill_metadata::FollowedTable;
 use tidemill_types::{
     TopicId, TopicRecord, Version,
@@ -12,14 +20,6 @@ use tidemill_types::{
 use tokio::sync::watch;
 
 use super::Mirrors;
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    follower::{self, Page, read_pages},
-    limits::MAX_PARTITIONS,
-    metadata::Metadata,
-};
 
 /// Half of the largest request that the quorum accepts.
 const MAX_COMMAND_BYTES: usize = 2 << 20;

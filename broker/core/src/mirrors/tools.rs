@@ -3,6 +3,13 @@
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{JobTopic, MirrorTask, schemas::WhichSchema},
+    audit::Change,
+    error::{RequestError, quoted},
+    metadata::listed_topics,
+};
 use tidemill_proto::v1;
 use tidemill_types::{
     ErrorCode,
@@ -13,13 +20,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Mirrors, admin::unknown_mirror, job::MirrorJob, table::OwnTopic};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{JobTopic, MirrorTask, schemas::WhichSchema},
-    audit::Change,
-    error::{RequestError, quoted},
-    metadata::listed_topics,
-};
 
 /// Jobs of one broker at a time. Each can hold a decompressed batch of either side.
 const MAX_JOBS: usize = 2;

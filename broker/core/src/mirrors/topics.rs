@@ -3,6 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{MirrorProblem, MirrorProblemKind as Kind, SettingDifferences, SourceTopics},
+    error::{RequestError, quoted},
+};
 use tidemill_types::{
     Offset, TopicName, TopicRecord,
     meta::{ControlAction, Rejection},
@@ -18,11 +23,6 @@ use super::{
     plan::{self, Decision, LocalTopic, Planner},
     round_context,
     table::Table,
-};
-use crate::{
-    access::RequestContext,
-    api::{MirrorProblem, MirrorProblemKind as Kind, SettingDifferences, SourceTopics},
-    error::{RequestError, quoted},
 };
 
 /// An adopted or resumed topic may need another step at once, such as more partitions.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_broker_base::api::{MirrorProblem, MirrorProblemKind};
 use tidemill_types::{GroupName, TopicId, TopicName};
 
 use super::lead::problem;
-use crate::api::{MirrorProblem, MirrorProblemKind};
 
 /// A group's offsets in one topic, by partition.
 pub(super) type Offsets = BTreeMap<u32, i64>;

@@ -8,6 +8,11 @@ use std::{
 };
 
 use futures::{Stream, StreamExt, stream};
+use tidemill_broker_base::{
+    api::{CopyProgress, LedTopic, MirrorWork, MirroredPartition},
+    error::RequestError,
+    metrics::mirrors::{MirrorFigures, MirrorGauges},
+};
 use tidemill_meta_client::ViewEvent;
 use tidemill_partition_log::{LogState, PartitionLog};
 use tidemill_types::{
@@ -19,11 +24,6 @@ use tokio::{sync::watch, time::Instant};
 use tokio_stream::wrappers::WatchStream;
 
 use super::{Mirrors, lead::Term, promotion, round_context, table::Table};
-use crate::{
-    api::{CopyProgress, LedTopic, MirrorWork, MirroredPartition},
-    error::RequestError,
-    metrics::mirrors::{MirrorFigures, MirrorGauges},
-};
 
 /// How often it looks for a log that has stopped serving and has not left the table of owned partitions.
 const INTERVAL: Duration = Duration::from_secs(60);

@@ -4,12 +4,14 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::RequestContext, deadline::Deadline, error::RequestError, metadata::streams::is_stream,
+};
 use tidemill_meta_client::Changed;
 use tidemill_routing::{policy::VirtualHosts, prefix_of};
 use tidemill_types::{GroupMode, GroupName, MemberRole, Revision};
 
 use super::Policies;
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::streams::is_stream};
 
 /// The shortest pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -1,5 +1,12 @@
 //! The grants that a change of a virtual host needs. A policy can match any name there, so they cover all of them.
 
+use tidemill_broker_base::{
+    access::{
+        Permission::{Manage, Read, Write},
+        RequestContext, Resource, authorize,
+    },
+    error::RequestError,
+};
 use tidemill_routing::{
     policy::{host_namespace, host_prefix},
     scoped_name,
@@ -7,14 +14,6 @@ use tidemill_routing::{
 use tidemill_types::{
     policy::{HostAction, HostChange, Policy, PolicyKind},
     user::ResourceKind::{Exchange, Group, Topic},
-};
-
-use crate::{
-    access::{
-        Permission::{Manage, Read, Write},
-        RequestContext, Resource, authorize,
-    },
-    error::RequestError,
 };
 
 pub(super) fn authorize_change(ctx: &RequestContext, change: &HostChange) -> Result<(), RequestError> {

@@ -11,6 +11,18 @@ mod sets;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, Work, permits, require_caller},
+    api::policies::{
+        HostAction, HostChange, PROTECTED_TAG, Pattern, Policy, PolicyRecord, QueueType, VirtualHostRecord,
+        is_protected,
+    },
+    error::RequestError,
+    metadata::Metadata,
+    node::Node,
+    routing::with_retry_deadline,
+};
+use tidemill_broker_queues::{Queues, asks_for_protection};
 use tidemill_proto::{
     policies::{policy, virtual_host},
     v1,
@@ -23,19 +35,7 @@ use tidemill_types::{
 };
 
 pub(crate) use self::follow::run;
-use crate::{
-    access::{Permission, RequestContext, Resource, Work, permits, require_caller},
-    api::policies::{
-        HostAction, HostChange, PROTECTED_TAG, Pattern, Policy, PolicyRecord, QueueType, VirtualHostRecord,
-        is_protected,
-    },
-    error::RequestError,
-    exchanges::Exchanges,
-    metadata::Metadata,
-    node::Node,
-    queues::{Queues, asks_for_protection},
-    routing::with_retry_deadline,
-};
+use crate::exchanges::Exchanges;
 
 /// One change logs the warnings of at most this many queues.
 const MAX_LOGGED_QUEUES: usize = 10;

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::{Need, Needs, RequestContext, Resource, Stop},
+    api::OwnerInfo,
+};
 use tidemill_routing::{
     Terms,
     policy::{host_namespace, host_prefix},
@@ -10,11 +14,7 @@ use tidemill_routing::{
 use tidemill_types::policy::{HostAction, HostChange, Policy, PolicyRecord};
 
 use super::Policies;
-use crate::{
-    access::{Need, Needs, RequestContext, Resource, Stop},
-    api::OwnerInfo,
-    exchanges::StoppedRoutes,
-};
+use crate::exchanges::StoppedRoutes;
 
 /// The terms on which the caller sets up the routes of a change, which can start anywhere in the virtual host.
 fn terms(ctx: &RequestContext, change: &HostChange) -> Terms {

@@ -4,6 +4,13 @@
 use std::{cmp::Reverse, sync::Arc};
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::{RequestContext, Work},
+    api::policies::{HostAction, HostChange, Policy, PolicyEffect, VirtualHostRecord},
+    error::RequestError,
+    names::is_generated_queue_name,
+    routing::with_retry_deadline,
+};
 use tidemill_routing::{
     policy::{VirtualHosts, changed_host, host_prefix},
     prefix_of,
@@ -11,13 +18,6 @@ use tidemill_routing::{
 use tidemill_types::GroupName;
 
 use super::{Policies, admit, follow::CONCURRENCY, touched_by};
-use crate::{
-    access::{RequestContext, Work},
-    api::policies::{HostAction, HostChange, Policy, PolicyEffect, VirtualHostRecord},
-    error::RequestError,
-    names::is_generated_queue_name,
-    routing::with_retry_deadline,
-};
 
 /// The record of a virtual host after a change that the caller may make.
 fn after(

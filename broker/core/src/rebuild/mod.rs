@@ -10,6 +10,10 @@ mod turn;
 use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, stream};
+use tidemill_broker_base::{
+    metadata::{Metadata, live_brokers},
+    node::Node,
+};
 use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_metadata::State;
 use tidemill_partition_log::{LogContext, rebuild::SurveyFailure};
@@ -20,10 +24,6 @@ use tokio::time::Instant;
 use self::{
     run::Run,
     turn::{NEEDS_BUCKET, Turn},
-};
-use crate::{
-    metadata::{Metadata, live_brokers},
-    node::Node,
 };
 
 /// How long the other brokers leave a late bookie to the one with the lowest ID.

@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::node::Node;
+use tidemill_broker_topics::{groups, transactions};
 use tidemill_meta_client::MetaClient;
 use tidemill_metadata::State;
 use tidemill_partition_log::{
@@ -19,7 +21,7 @@ use super::{
     RebuildError, Sessions, blocking, export,
     turn::{READING, STORING, Turn, WAITING},
 };
-use crate::{exchanges, groups, node::Node, queues, transactions};
+use crate::exchanges;
 
 /// No event tells that an administrator continues without bookies, or that another broker has failed.
 const WAIVER_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +40,9 @@ pub(super) struct Run {
 fn setup(node: &Node, logs: &LogContext) -> Setup {
     let (has_bucket, accepts_gaps) = (logs.tier.writable().is_some(), node.config().restore_accept_gaps);
     let mut setup = Setup { has_bucket, accepts_gaps, needs_data: !accepts_gaps, ..Setup::default() };
-    for topic in [groups::OFFSETS, transactions::TRANSACTIONS, queues::STATE, exchanges::JOURNAL] {
+    for topic in
+        [groups::OFFSETS, transactions::TRANSACTIONS, tidemill_broker_queues::STATE, exchanges::JOURNAL]
+    {
         for policy in [topic.cleanup].into_iter().chain(topic.older_cleanup) {
             setup.internal_topics.push((topic.name, topic.config(policy, Replication::default())));
         }

@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
+    api::BacklogSamples,
+    error::RequestError,
+};
 use tidemill_types::{GroupName, TopicId};
 
 use super::{
@@ -10,11 +15,6 @@ use super::{
     backlog_history::{Samples, Series},
     history::INTERVAL,
     report::Question,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe},
-    api::BacklogSamples,
-    error::RequestError,
 };
 
 /// By topic name and partition index.

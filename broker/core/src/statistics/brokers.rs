@@ -1,10 +1,7 @@
 //! The load of each broker.
 
 use futures::future::{BoxFuture, join_all};
-use tidemill_types::{BookieState, Member, MemberRole};
-
-use super::{Statistics, gather::PEER_TIMEOUT, report::AskLoad};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{BrokerLoad, BrokerSummary},
     error::RequestError,
@@ -12,6 +9,9 @@ use crate::{
     names::address,
     routing::Scoped,
 };
+use tidemill_types::{BookieState, Member, MemberRole};
+
+use super::{Statistics, gather::PEER_TIMEOUT, report::AskLoad};
 
 impl Statistics {
     /// All brokers in order of name, including those that have stopped.

@@ -1,13 +1,7 @@
 //! Lists and closes the connections that have channels, on all brokers.
 
 use futures::future::BoxFuture;
-use tidemill_types::ErrorCode;
-
-use super::{
-    Statistics,
-    report::{CloseConnections, DescribeConnections},
-};
-use crate::{
+use tidemill_broker_base::{
     access::{
         ListenerName, Permission, RequestContext, Resource, Work, authorize, may_describe, permits,
         require_caller,
@@ -15,6 +9,12 @@ use crate::{
     api::{ConnectionDetails, ConnectionFilter},
     audit::{Change, Outcome},
     error::RequestError,
+};
+use tidemill_types::ErrorCode;
+
+use super::{
+    Statistics,
+    report::{CloseConnections, DescribeConnections},
 };
 
 /// The most that one broker reports, which is enough for 10,000 usual connections.

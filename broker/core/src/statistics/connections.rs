@@ -1,6 +1,11 @@
 //! The connections of all brokers, and the workers of a queue.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{CredentialName, Permission, RequestContext, Resource, permits, require_caller},
+    api::{ListPage, ListQuery},
+    error::RequestError,
+};
 use tidemill_proto::v1::ClientConnection;
 
 use super::{
@@ -8,11 +13,6 @@ use super::{
     gather::Gathered,
     page::{self, Key, Row},
     report::Question,
-};
-use crate::{
-    access::{CredentialName, Permission, RequestContext, Resource, permits, require_caller},
-    api::{ListPage, ListQuery},
-    error::RequestError,
 };
 
 /// A connection in a broker's report and as a row, with its address, user, credential and name.
@@ -125,12 +125,13 @@ fn select(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{
+    use tidemill_broker_base::{
         access::{ClientReport, test_users::granted},
         deadline::Deadline,
-        statistics::report::Report,
     };
+
+    use super::*;
+    use crate::statistics::report::Report;
 
     async fn users(grant: &str, others: OtherUsers, search: &str) -> Vec<String> {
         let ctx =

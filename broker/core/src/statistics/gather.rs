@@ -3,18 +3,18 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, join, join_all};
-use tokio::{sync::Mutex, time::Instant};
-
-use super::{
-    Statistics,
-    report::{Ask, Question, Report},
-};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::MissingBroker,
     deadline::Deadline,
     error::RequestError,
     routing::{Request, Scoped},
+};
+use tokio::{sync::Mutex, time::Instant};
+
+use super::{
+    Statistics,
+    report::{Ask, Question, Report},
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report without a broker that hangs.

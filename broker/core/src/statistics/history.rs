@@ -3,8 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use serde::{Deserialize, Serialize};
-
-use crate::metrics::recent::LATENCY_BUCKETS;
+use tidemill_broker_base::metrics::recent::LATENCY_BUCKETS;
 
 /// The time that one sample covers.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);

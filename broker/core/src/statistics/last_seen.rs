@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use tidemill_broker_base::api::MissingBroker;
 use tokio::time::Instant;
 
 use super::history::{INTERVAL, MAX_SAMPLES};
-use crate::api::MissingBroker;
 
 #[derive(Default)]
 pub(super) struct LastSeen(BTreeMap<String, Instant>);

@@ -3,6 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{BoxFuture, join, join3};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    api::{ApplicationName, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStats},
+    error::RequestError,
+};
 use tidemill_proto::v1::{GroupStatistics, QueueStatistics, TopicStatistics};
 use tidemill_types::{GroupMode, GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
@@ -11,11 +16,6 @@ use super::{
     gather::Gathered,
     page::{self, Key, Row},
     report::Question,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    api::{ApplicationName, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStats},
-    error::RequestError,
 };
 
 /// The sums over the measured partitions of a topic.
@@ -352,11 +352,11 @@ fn queue_rows(infos: Vec<QueueInfo>, counts: &Gathered, sizes: &Gathered) -> Vec
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{access::test_users::granted, deadline::Deadline};
+    use tidemill_broker_topics::groups::figures::GroupFigures;
+
     use super::*;
-    use crate::{
-        access::test_users::granted, deadline::Deadline, groups::figures::GroupFigures,
-        statistics::report::Report,
-    };
+    use crate::statistics::report::Report;
 
     #[tokio::test]
     async fn the_largest_lag_counts_only_groups_that_the_caller_may_describe() {

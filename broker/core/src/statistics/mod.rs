@@ -25,25 +25,19 @@ mod usage;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::Access, availability::Availability, common::Common, metadata::Metadata, metrics::rates::Rates,
+    node::Node, ownership::Ownership, routing::Router,
+};
+use tidemill_broker_queues::{Catalog, Coordinator};
+use tidemill_broker_topics::groups::Groups;
 use tidemill_runtime::Opaque;
 use tidemill_types::{GroupName, TopicId};
 use tokio::time::Instant;
 
 pub(crate) use self::sampling::run;
 use self::{backlog_history::BacklogHistory, gather::Latest, history::History, last_seen::LastSeen};
-use crate::{
-    access::Access,
-    availability::Availability,
-    common::Common,
-    groups::Groups,
-    health::Diagnostics,
-    metadata::Metadata,
-    metrics::rates::Rates,
-    node::Node,
-    ownership::Ownership,
-    queues::{Catalog, Coordinator},
-    routing::Router,
-};
+use crate::health::Diagnostics;
 
 /// Gathers figures from all brokers, and remembers this broker's traffic.
 pub struct Statistics {

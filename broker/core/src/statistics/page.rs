@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Work},
     api::{ListPage, ListQuery, MissingBroker},
     error::{RequestError, quoted},
@@ -104,8 +104,9 @@ fn compare(a: Key<'_>, b: Key<'_>, reverse: bool) -> Ordering {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::deadline::Deadline;
+
     use super::*;
-    use crate::deadline::Deadline;
 
     impl Row for (&'static str, Option<u64>) {
         const COLUMNS: &'static [&'static str] = &["name", "lag"];

@@ -5,6 +5,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Deserializer, Serialize};
+use tidemill_broker_base::{
+    access::{ClientReport, CredentialName, RequestContext, require_broker},
+    api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats, StuckApplication},
+    availability::STATUS_TAG,
+    deadline::Deadline,
+    error::RequestError,
+    peers::Service,
+    routing::{AnyBroker, declare_requests},
+};
+use tidemill_broker_topics::groups::{figures::GroupFigures, retention::HORIZONS_TAG};
 use tidemill_types::{GroupName, PartitionId, TopicId, tenant::Tenant};
 use tokio::time::Instant;
 
@@ -14,17 +24,7 @@ use super::{
     history::Sample,
     usage::UsageReport,
 };
-use crate::{
-    access::{ClientReport, CredentialName, RequestContext, require_broker},
-    api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats, StuckApplication},
-    availability::STATUS_TAG,
-    deadline::Deadline,
-    error::RequestError,
-    groups::{figures::GroupFigures, retention::HORIZONS_TAG},
-    health::LIMITS_TAG,
-    peers::Service,
-    routing::{AnyBroker, declare_requests},
-};
+use crate::health::LIMITS_TAG;
 
 /// Timeout for reading the sizes of ledgers from the quorum. What is read by then is remembered for the next request.
 pub(super) const SIZES_TIMEOUT: Duration = Duration::from_secs(2);
@@ -195,10 +195,10 @@ impl Statistics {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::routing::test_support::{bytes, response};
     use tidemill_types::ErrorCode;
 
     use super::*;
-    use crate::routing::test_support::{bytes, response};
 
     #[test]
     fn the_format_of_questions_is_fixed() {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_broker_topics::groups::figures::CommittedSums;
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_runtime::background::Next;
 use tidemill_types::{Epoch, GroupName, PartitionId, TopicId};
@@ -11,7 +12,6 @@ use super::{
     Statistics,
     history::{INTERVAL, Totals},
 };
-use crate::groups::figures::CommittedSums;
 
 /// The epoch of each log that has acknowledged something, with its records and bytes.
 type Acknowledged = BTreeMap<PartitionId, (Epoch, u32, u64)>;

@@ -1,13 +1,13 @@
 //! The groups and queues whose applications are stuck.
 
 use futures::future::BoxFuture;
-
-use super::{Statistics, report::AskStuck};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe, require_caller},
     api::{MissingBroker, StuckApplication},
     error::RequestError,
 };
+
+use super::{Statistics, report::AskStuck};
 
 type Reported = (Vec<StuckApplication>, Vec<MissingBroker>);
 

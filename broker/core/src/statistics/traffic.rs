@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+    metrics::recent::latency_bound,
+};
 use tidemill_proto::v1::{DescribeTrafficResponse, TrafficPoint};
 use tokio::time::Instant;
 
@@ -10,11 +15,6 @@ use super::{
     Statistics,
     history::{INTERVAL, MAX_SAMPLES, Sample},
     report::Question,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
-    metrics::recent::latency_bound,
 };
 
 const DEFAULT_SPAN: Duration = Duration::from_secs(3_600);

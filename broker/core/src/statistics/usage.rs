@@ -4,17 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use futures::future::{BoxFuture, join};
 use serde::{Deserialize, Serialize};
-use tidemill_meta_client::MetaTable;
-use tidemill_proto::v1::{self, UsageRow};
-use tidemill_types::{PartitionId, TopicId, TopicRecord, tenant::Tenant};
-use tokio::time::Instant;
-
-use super::{
-    Statistics,
-    history::INTERVAL,
-    report::{AskUsage, SIZES_TIMEOUT},
-};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, may_describe, permits},
     api::MissingBroker,
     deadline::Deadline,
@@ -24,6 +14,16 @@ use crate::{
         usage::{Amounts, Dimension, Direction, Stored, add_amounts, all_bytes},
     },
     tenants::Tenants,
+};
+use tidemill_meta_client::MetaTable;
+use tidemill_proto::v1::{self, UsageRow};
+use tidemill_types::{PartitionId, TopicId, TopicRecord, tenant::Tenant};
+use tokio::time::Instant;
+
+use super::{
+    Statistics,
+    history::INTERVAL,
+    report::{AskUsage, SIZES_TIMEOUT},
 };
 
 /// Time between two measurements of the stored bytes for the metrics.
@@ -241,8 +241,9 @@ impl Statistics {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::routing::test_support::{bytes, response};
+
     use super::*;
-    use crate::routing::test_support::{bytes, response};
 
     #[test]
     fn the_formats_between_brokers_are_fixed() {

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use tidemill_queue::SkipReason;
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Work},
     api::position::Position,
     audit::Change,
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
-    queues::{
-        calls::requests::{DeleteChosen, RedriveChosen},
-        catalog::{definition::Definition, grants::authorize_sources},
-    },
+};
+use tidemill_queue::SkipReason;
+
+use super::QueueAdmin;
+use crate::{
+    calls::requests::{DeleteChosen, RedriveChosen},
+    catalog::{definition::Definition, grants::authorize_sources},
 };
 
 fn parse_positions(texts: &[String]) -> Result<Vec<Position>, RequestError> {

@@ -4,25 +4,21 @@
 //! mark the queue as closing ──> wait until every broker knows ──> check ──> delete this version, or else remove the mark
 //! ```
 //!
-//! The coordinator adds no consumer to a closing queue, and owners acknowledge no write to it (`produce/pause.rs`). Removing the
+//! The coordinator adds no consumer to a closing queue, and owners acknowledge no write to it (`broker/topics/src/produce/pause.rs`). Removing the
 //! mark changes the version, so a deletion that is late fails. Clocks only decide when a forgotten mark is removed.
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{access::RequestContext, api::DeleteConditions, error::RequestError};
 use tidemill_queue::keys;
 use tidemill_types::{GroupName, GroupRecord, Settings, Version, meta::QueueChange};
 
 use super::{QueueAdmin, delete::rejected};
 use crate::{
-    access::RequestContext,
-    api::DeleteConditions,
-    error::RequestError,
-    queues::{
-        calls::requests::{Account, Inspect},
-        catalog::definition::Definition,
-        coordinator::counts::check_deletion,
-        step::step_context,
-    },
+    calls::requests::{Account, Inspect},
+    catalog::definition::Definition,
+    coordinator::counts::check_deletion,
+    step::step_context,
 };
 
 /// The longest that a deletion keeps a queue closing.
@@ -103,7 +99,7 @@ impl QueueAdmin {
     }
 
     /// Removes the marks that no deletion waits for any more.
-    pub(in crate::queues) async fn reopen_overdue(&self, queues: &[Arc<GroupRecord>]) {
+    pub(crate) async fn reopen_overdue(&self, queues: &[Arc<GroupRecord>]) {
         let now_ms = self.node.now_ms();
         for queue in queues {
             if let Some(since) = queue.config.settings.get(keys::CLOSING)

@@ -1,23 +1,23 @@
 //! Changes the settings of a stored queue.
 
 use futures::future::BoxFuture;
-use tidemill_queue::{keys, visible_settings};
-use tidemill_types::{ErrorCode, Settings, protection::Protector};
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::QueueInfo,
     error::RequestError,
     metadata::gate::{self, OnHold},
     names::group_name,
-    queues::{
-        catalog::{
-            definition::{self, topic_names},
-            grants::authorize_config,
-        },
-        configs::change::ATTEMPTS,
+};
+use tidemill_queue::{keys, visible_settings};
+use tidemill_types::{ErrorCode, Settings, protection::Protector};
+
+use super::QueueAdmin;
+use crate::{
+    catalog::{
+        definition::{self, topic_names},
+        grants::authorize_config,
     },
+    configs::change::ATTEMPTS,
 };
 
 impl QueueAdmin {

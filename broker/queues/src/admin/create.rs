@@ -3,6 +3,14 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, authorize_or_manage},
+    api::{Existing, QueueInfo, QueueSpec},
+    error::{RequestError, quoted},
+    metadata::gate::OnHold,
+    names::group_name,
+    tenants::Addition,
+};
 use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, Version,
@@ -15,20 +23,12 @@ use super::{
     restored::{declared_over, with_protection},
 };
 use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, authorize_or_manage},
-    api::{Existing, QueueInfo, QueueSpec},
-    error::{RequestError, quoted},
-    metadata::gate::OnHold,
-    names::group_name,
-    queues::{
-        catalog::{
-            definition::{self, Definition, is_queue},
-            grants::authorize_config,
-            own_topic::topic_config,
-        },
-        configs::checks::compacted,
+    catalog::{
+        definition::{self, Definition, is_queue},
+        grants::authorize_config,
+        own_topic::topic_config,
     },
-    tenants::Addition,
+    configs::checks::compacted,
 };
 
 pub(super) fn exists(name: &GroupName, what: &str) -> RequestError {

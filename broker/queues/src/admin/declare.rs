@@ -4,11 +4,7 @@ use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use tidemill_auth::credential;
-use tidemill_queue::{Filter, Options, Overflow, Sharing, keys};
-use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
-
-use super::{QueueAdmin, create::exists, restored::declared_over};
-use crate::{
+use tidemill_broker_base::{
     access::{
         Declaration, Permission, RequestContext, Resource, authorize_or_manage, permits, require_caller,
     },
@@ -17,15 +13,19 @@ use crate::{
     error::{RequestError, quoted},
     limits::MAX_MESSAGE_CEILING,
     names::{check_not_generated, group_name},
-    queues::{
-        calls::wire::Inspected,
-        catalog::{
-            definition::{Definition, parse_options, validate},
-            grants::authorize_config,
-            temporary::locked,
-        },
-    },
     routing::{RetryPolicy, with_retry_deadline},
+};
+use tidemill_queue::{Filter, Options, Overflow, Sharing, keys};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
+
+use super::{QueueAdmin, create::exists, restored::declared_over};
+use crate::{
+    calls::wire::Inspected,
+    catalog::{
+        definition::{Definition, parse_options, validate},
+        grants::authorize_config,
+        temporary::locked,
+    },
 };
 
 /// The settings and arguments of a declaration leave room for the internal settings.

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupName, TopicId, Version, gate::Permit, meta::Rejection};
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::DeleteConditions,
     audit::Change,
     error::RequestError,
     metadata::gate::Extent,
     names::group_name,
-    queues::{
-        calls::requests::{DeleteTemporary, Describe, Forget},
-        catalog::definition::{Definition, unknown_queue},
-        coordinator::counts::waiting_messages,
-    },
+};
+use tidemill_types::{ErrorCode, GroupName, TopicId, Version, gate::Permit, meta::Rejection};
+
+use super::QueueAdmin;
+use crate::{
+    calls::requests::{DeleteTemporary, Describe, Forget},
+    catalog::definition::{Definition, unknown_queue},
+    coordinator::counts::waiting_messages,
 };
 
 /// How long a response waits for the coordinator to learn of a deletion.
@@ -101,7 +101,7 @@ impl QueueAdmin {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE` if it is gone, `GROUP_CLAIMED`, or `DELETION_PROTECTED`.
-    pub(in crate::queues) fn discard_queue<'a>(
+    pub(crate) fn discard_queue<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

@@ -1,15 +1,15 @@
 //! Describes a queue with its counts.
 
 use futures::future::BoxFuture;
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{QueueAccounts, QueueInfo, QueueStats},
     error::RequestError,
     names::group_name,
-    queues::calls::requests::Account,
 };
+
+use super::QueueAdmin;
+use crate::calls::requests::Account;
 
 impl QueueAdmin {
     /// A queue's current definition and counts.

@@ -1,17 +1,17 @@
 //! Takes all messages out of a queue, with a purge or a redrive.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, Work, authorize_or_manage},
+    audit::Change,
+    error::{RequestError, quoted},
+};
 use tidemill_types::GroupName;
 
 use super::QueueAdmin;
 use crate::{
-    access::{Permission, RequestContext, Resource, Work, authorize_or_manage},
-    audit::Change,
-    error::{RequestError, quoted},
-    queues::{
-        calls::requests::{Purge, Redrive},
-        catalog::grants::{authorize_sources, check_visible},
-    },
+    calls::requests::{Purge, Redrive},
+    catalog::grants::{authorize_sources, check_visible},
 };
 
 impl QueueAdmin {

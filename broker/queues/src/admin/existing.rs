@@ -1,17 +1,17 @@
 //! Compares a queue that exists with a request to create it.
 
 use futures::future::BoxFuture;
-use tidemill_queue::{keys, visible_settings};
-use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName};
-
-use super::{QueueAdmin, create::exists};
-use crate::{
+use tidemill_broker_base::{
     access::{Declaration, RequestContext, keep_protection},
     api::{Existing, QueueSpec},
     error::{RequestError, quoted},
     names::group_name,
-    queues::catalog::definition::{Definition, parse_options},
 };
+use tidemill_queue::{keys, visible_settings};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName};
+
+use super::{QueueAdmin, create::exists};
+use crate::catalog::definition::{Definition, parse_options};
 
 /// Fails with `QUEUE_EXISTS` unless the queue with the configuration `old` satisfies `spec`.
 pub(super) fn check_accepted(

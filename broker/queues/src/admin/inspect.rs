@@ -3,30 +3,30 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    api::{QueueInfo, QueueState, WorkReport, failures_to_proto},
+    error::RequestError,
+};
 use tidemill_proto::v1;
 use tidemill_queue::{GeneratedName, Options, Sharing, keys};
 use tidemill_types::{GroupConfig, GroupRecord};
 
 use super::QueueAdmin;
 use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    api::{QueueInfo, QueueState, WorkReport, failures_to_proto},
-    error::RequestError,
-    queues::{
-        calls::{
-            requests::{Inspect, ReadWork},
-            wire::Inspected,
-        },
-        catalog::{
-            Catalog,
-            definition::{Definition, topic_names},
-            grants::sees_topic,
-        },
+    calls::{
+        requests::{Inspect, ReadWork},
+        wire::Inspected,
+    },
+    catalog::{
+        Catalog,
+        definition::{Definition, topic_names},
+        grants::sees_topic,
     },
 };
 
 impl Definition {
-    pub(in crate::queues) fn state(
+    pub(crate) fn state(
         &self,
         ctx: &RequestContext,
         catalog: &Catalog,

@@ -3,15 +3,12 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_queue::Runs;
 use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
 
 use super::QueueAdmin;
-use crate::{
-    access::RequestContext,
-    error::RequestError,
-    queues::{calls::requests::CopyProgress, records::unsigned},
-};
+use crate::{calls::requests::CopyProgress, records::unsigned};
 
 /// The longest that a copy waits for a coordinator. The next round brings newer offsets anyway.
 const COPY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -19,7 +16,7 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(4);
 impl QueueAdmin {
     /// Makes a queue start at these offsets in the topics that it reads, and pass over the settled ones after them.
     /// Returns those topics.
-    pub(crate) fn copy_starts<'a>(
+    pub fn copy_starts<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

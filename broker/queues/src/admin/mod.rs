@@ -20,19 +20,17 @@ mod topic_deletion;
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    error::RequestError,
+    metadata::Metadata,
+    node::Node,
+};
+use tidemill_broker_topics::{admin::Admin, control::Control, groups::Groups, produce::Writes};
+
 use super::{
     base::Base, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs, sends::Sends,
     temporary::TemporaryQueues,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    admin::Admin,
-    control::Control,
-    error::RequestError,
-    groups::Groups,
-    metadata::Metadata,
-    node::Node,
-    produce::Writes,
 };
 
 /// Creates, describes, changes, purges, redrives and deletes queues.

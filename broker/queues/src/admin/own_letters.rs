@@ -1,19 +1,19 @@
 //! Lets requests reach a queue's own dead letters, and makes dead letters of chosen messages.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext},
+    audit::Change,
+    error::RequestError,
+    names::group_name,
+};
 use tidemill_queue::SkipReason;
 use tidemill_types::ErrorCode;
 
 use super::{QueueAdmin, chosen::with_count};
 use crate::{
-    access::{Permission, RequestContext},
-    audit::Change,
-    error::RequestError,
-    names::group_name,
-    queues::{
-        calls::requests::{Describe, GiveUpChosen},
-        catalog::grants::{authorize_reader, authorize_sources},
-    },
+    calls::requests::{Describe, GiveUpChosen},
+    catalog::grants::{authorize_reader, authorize_sources},
 };
 
 impl QueueAdmin {

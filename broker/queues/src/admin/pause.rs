@@ -4,6 +4,12 @@
 //! coordinator copies it into the queue's state, where every protocol's leases are decided.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::QueueInfo,
+    error::RequestError,
+    names::group_name,
+};
 use tidemill_queue::keys;
 use tidemill_types::{
     GroupName,
@@ -12,15 +18,9 @@ use tidemill_types::{
 
 use super::{QueueAdmin, delete::rejected};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::QueueInfo,
-    error::RequestError,
-    names::group_name,
-    queues::{
-        calls::requests::Forget,
-        catalog::{definition::is_paused, grants::authorize_sources},
-        configs::change::ATTEMPTS,
-    },
+    calls::requests::Forget,
+    catalog::{definition::is_paused, grants::authorize_sources},
+    configs::change::ATTEMPTS,
 };
 
 impl QueueAdmin {

@@ -6,14 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_types::{
-    ErrorCode,
-    user::{Permission, ResourceKind},
-};
-use tokio::time::Instant;
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, authorize_or_manage},
     api::{
         MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveError, RedriveSource, RedriveStatus,
@@ -24,6 +17,13 @@ use crate::{
     error::RequestError,
     stop::StopTokens,
 };
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
+use tokio::time::Instant;
+
+use super::QueueAdmin;
 
 /// Messages that a task without a rate moves between two checks for a cancellation.
 const STEP: u32 = 1_000;

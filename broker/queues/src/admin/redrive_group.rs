@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupName, OFFSETS_TOPIC, PartitionId};
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::Redriven,
     audit::Change,
     error::RequestError,
-    groups::dead_letters::Reach,
     names::group_name,
-    queues::{
-        calls::requests::{GroupReach, RedriveToGroup},
-        catalog::grants::authorize_sources,
-    },
     routing::{Scoped, with_retry_deadline},
+};
+use tidemill_broker_topics::groups::dead_letters::Reach;
+use tidemill_types::{ErrorCode, GroupName, OFFSETS_TOPIC, PartitionId};
+
+use super::QueueAdmin;
+use crate::{
+    calls::requests::{GroupReach, RedriveToGroup},
+    catalog::grants::authorize_sources,
 };
 
 impl QueueAdmin {

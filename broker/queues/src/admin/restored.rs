@@ -5,16 +5,16 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{RequestContext, keep_protection},
+    error::RequestError,
+    metadata::gate,
+};
 use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{GroupConfig, GroupName, Settings, TopicConfig, gate::Cause, protection::TOPIC_KEY};
 
 use super::QueueAdmin;
-use crate::{
-    access::{RequestContext, keep_protection},
-    error::RequestError,
-    metadata::gate,
-    queues::catalog::{own_topic::topic_config, restored::had_cleanup},
-};
+use crate::catalog::{own_topic::topic_config, restored::had_cleanup};
 
 /// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection. It also keeps the keys that
 /// `is_kept` selects, unless the declaration has them.

@@ -4,15 +4,15 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
-
-use super::QueueAdmin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, permits},
     api::{DeletedTopic, DeletionSpec},
     error::RequestError,
     limits::MAX_CONTROL_ITEMS,
-    queues::{calls::requests::Account, catalog::definition::Definition},
 };
+
+use super::QueueAdmin;
+use crate::{calls::requests::Account, catalog::definition::Definition};
 
 /// The longest that a deletion waits for queues. It must also succeed when they cannot read, for example on full disks.
 const TIMEOUT: Duration = Duration::from_secs(4);

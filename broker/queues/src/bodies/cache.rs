@@ -10,11 +10,12 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_broker_base::memory::Pool;
 use tidemill_record::{Header, Record};
 use tidemill_types::PartitionId;
 
 use super::chunk::Chunk;
-use crate::{memory::Pool, queues::records::size};
+use crate::records::size;
 
 /// The memory of an entry besides its records.
 const ENTRY_BYTES: usize = 384;

@@ -1,13 +1,11 @@
 //! A batch whose records can be found by offset. It stays encoded, because a small record takes ten times its size when decoded.
 
 use bytes::Bytes;
+use tidemill_broker_base::limits;
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{BatchError, BatchHeader, Compression, Limits, PlacedRecord, Record, Records};
 
-use crate::{
-    limits,
-    queues::{headers::escape_client_copies, records::unsigned},
-};
+use crate::{headers::escape_client_copies, records::unsigned};
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// A search for a record passes about this many bytes.
@@ -15,20 +13,20 @@ const MARK_DISTANCE: usize = 1 << 10;
 
 /// A batch that is decompressed and validated.
 #[derive(Default)]
-pub(in crate::queues) struct Chunk {
-    pub(in crate::queues) append_ms: i64,
+pub(crate) struct Chunk {
+    pub(crate) append_ms: i64,
     /// The offset after it.
-    pub(in crate::queues) end: u64,
+    pub(crate) end: u64,
     /// If set, the records from this offset to the end are lost or malformed.
-    pub(in crate::queues) unreadable_from: Option<u64>,
+    pub(crate) unreadable_from: Option<u64>,
     /// Its memory.
-    pub(in crate::queues) bytes: usize,
+    pub(crate) bytes: usize,
     base: u64,
     /// The offsets of some records, the first among them, each with a reader that begins there.
     marks: Vec<(u64, Records)>,
 }
 
-pub(in crate::queues) fn is_compressed(batch: &StoredBatch) -> bool {
+pub(crate) fn is_compressed(batch: &StoredBatch) -> bool {
     BatchHeader::parse(&batch.bytes)
         .is_ok_and(|h| !matches!(h.attributes.compression(), Ok(Compression::None)))
 }
@@ -38,7 +36,7 @@ fn offset_at(base: u64, delta: i32) -> u64 {
 }
 
 impl Chunk {
-    pub(in crate::queues) fn decode(batch: &StoredBatch) -> Result<Self, BatchError> {
+    pub(crate) fn decode(batch: &StoredBatch) -> Result<Self, BatchError> {
         let (header, base) = (BatchHeader::parse(&batch.bytes)?, unsigned(batch.base_offset));
         let end = offset_at(base, header.last_offset_delta) + 1;
         let mut chunk = Self { append_ms: batch.append_time_ms, end, base, ..Self::default() };
@@ -68,7 +66,7 @@ impl Chunk {
     }
 
     /// The records from offset `from` on, each with its offset. A client's copies of broker headers are escaped.
-    pub(in crate::queues) fn records_from(&self, from: u64) -> impl Iterator<Item = (u64, Record)> + use<> {
+    pub(crate) fn records_from(&self, from: u64) -> impl Iterator<Item = (u64, Record)> + use<> {
         let mark = self.marks.partition_point(|(offset, _)| *offset <= from).saturating_sub(1);
         let (mut reader, base) = (self.marks.get(mark).map(|(_, reader)| reader.clone()), self.base);
         std::iter::from_fn(move || {
@@ -90,7 +88,7 @@ impl Chunk {
         })
     }
 
-    pub(in crate::queues) fn get(&self, offset: u64) -> Option<Record> {
+    pub(crate) fn get(&self, offset: u64) -> Option<Record> {
         if !(self.base..self.end).contains(&offset) {
             return None;
         }

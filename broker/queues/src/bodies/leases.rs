@@ -5,28 +5,24 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError, metadata::Topic};
 use tidemill_queue::Grant;
 use tidemill_record::Record;
 use tidemill_types::PartitionId;
 
 use super::Bodies;
-use crate::{
-    access::RequestContext,
-    error::RequestError,
-    metadata::Topic,
-    queues::{catalog::definition::Definition, machines::activity::Activity, records},
-};
+use crate::{catalog::definition::Definition, machines::activity::Activity, records};
 
 /// A lease with its record.
-pub(in crate::queues) struct LeasedRecord<'q> {
-    pub(in crate::queues) topic: &'q Topic,
-    pub(in crate::queues) partition: PartitionId,
-    pub(in crate::queues) grant: Grant,
-    pub(in crate::queues) record: Record,
+pub(crate) struct LeasedRecord<'q> {
+    pub(crate) topic: &'q Topic,
+    pub(crate) partition: PartitionId,
+    pub(crate) grant: Grant,
+    pub(crate) record: Record,
 }
 
 /// The result of reading the record of one lease.
-pub(in crate::queues) enum LeaseRead<'q> {
+pub(crate) enum LeaseRead<'q> {
     Found(LeasedRecord<'q>),
     /// The record was deleted, and the message has now left the queue.
     Gone,
@@ -36,15 +32,15 @@ pub(in crate::queues) enum LeaseRead<'q> {
 }
 
 /// The result of reading the records of several leases.
-pub(in crate::queues) struct LeasesRead<'q> {
-    pub(in crate::queues) found: Vec<LeasedRecord<'q>>,
+pub(crate) struct LeasesRead<'q> {
+    pub(crate) found: Vec<LeasedRecord<'q>>,
     /// The leases whose records do not fit or cannot be read now. The caller undoes them.
-    pub(in crate::queues) rest: Vec<(PartitionId, Grant)>,
+    pub(crate) rest: Vec<(PartitionId, Grant)>,
 }
 
 impl Bodies {
     /// Reads the record of a lease. It fails only if a message without a record cannot be removed from the queue.
-    pub(in crate::queues) async fn read_lease<'q>(
+    pub(crate) async fn read_lease<'q>(
         self: &Arc<Self>,
         ctx: &RequestContext,
         (activity, queue): (&Arc<Activity>, &'q Definition),
@@ -77,7 +73,7 @@ impl Bodies {
 
     /// Reads the records of leases in order, as many as fit `max_bytes` and at least one. `overhead` is the size of a message in
     /// the response besides its record. A read error is returned only if no record was found.
-    pub(in crate::queues) async fn read_leases<'q>(
+    pub(crate) async fn read_leases<'q>(
         self: &Arc<Self>,
         ctx: &RequestContext,
         (activity, queue): (&Arc<Activity>, &'q Definition),

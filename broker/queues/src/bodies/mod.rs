@@ -9,11 +9,12 @@ pub(super) mod storage;
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{ownership::Ownership, routing::Router};
+use tidemill_broker_topics::fetch::Reads;
 use tidemill_types::PartitionId;
 
 use self::cache::BodyCache;
 use super::{base::Base, machines::Machines};
-use crate::{fetch::Reads, ownership::Ownership, routing::Router};
 
 /// Reads the records of messages, and caches them for their delivery.
 pub(super) struct Bodies {

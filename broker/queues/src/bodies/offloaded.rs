@@ -5,24 +5,24 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::RequestError,
+    metadata::{Topic, name_of},
+};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::{sleep, timeout};
 
 use super::{Bodies, storage::Lookup};
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    metadata::{Topic, name_of},
-    queues::{
-        machines::{activity::Activity, withheld::Stall},
-        records::unsigned,
-        step::step_context,
-    },
+    machines::{activity::Activity, withheld::Stall},
+    records::unsigned,
+    step::step_context,
 };
 
 /// How long a receive waits for a read before it checks whether the read needs the bucket.
-pub(in crate::queues) const PATIENCE: Duration = Duration::from_millis(500);
+pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 /// The same while another partition of the queue is waiting for the bucket.
 const SHORT_PATIENCE: Duration = Duration::from_millis(20);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ fn unreadable(topic: &Topic, id: PartitionId, cause: Option<&RequestError>) -> R
 
 impl Bodies {
     /// The end of a partition's records that are only in the bucket, if `offset` is known to be before it.
-    pub(in crate::queues) async fn bucket_only_end(&self, id: PartitionId, offset: u64) -> Option<u64> {
+    pub(crate) async fn bucket_only_end(&self, id: PartitionId, offset: u64) -> Option<u64> {
         match timeout(METADATA_TIMEOUT, self.ownership.logs().tier.bucket_only_end(id)).await.ok()? {
             Ok(end) => end.map(unsigned).filter(|end| offset < *end),
             Err(error) => {
@@ -48,7 +48,7 @@ impl Bodies {
     }
 
     /// [`Self::body`], but it fails instead of waiting long for the bucket. The message is then withheld.
-    pub(in crate::queues) async fn body_or_withhold(
+    pub(crate) async fn body_or_withhold(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,

@@ -2,6 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{FetchPartition, FetchRequest},
+    error::RequestError,
+    limits,
+    metadata::{Topic, name_of},
+};
+use tidemill_broker_topics::fetch::Fetch;
 use tidemill_partition_log::{GapKind, StoredBatch};
 use tidemill_record::{BatchHeader, Record};
 use tidemill_types::{ErrorCode, PartitionId};
@@ -12,29 +20,21 @@ use super::{
     storage::Lookup,
 };
 use crate::{
-    access::RequestContext,
-    api::{FetchPartition, FetchRequest},
-    error::RequestError,
-    fetch::Fetch,
-    limits,
-    metadata::{Topic, name_of},
-    queues::{
-        machines::activity::Activity,
-        records::{signed, unsigned},
-    },
+    machines::activity::Activity,
+    records::{signed, unsigned},
 };
 
 /// How long the other reads of a queue wait for one that may bring their records too. It may be waiting for the bucket.
 const SHARED_READ: Duration = Duration::from_millis(100);
 
 /// The result of a read.
-pub(in crate::queues) struct Read {
-    pub(in crate::queues) chunks: Vec<Arc<Chunk>>,
+pub(crate) struct Read {
+    pub(crate) chunks: Vec<Arc<Chunk>>,
     /// Where the next read continues.
-    pub(in crate::queues) next: u64,
-    pub(in crate::queues) log_start: u64,
+    pub(crate) next: u64,
+    pub(crate) log_start: u64,
     /// Whether there are committed records after `next`.
-    pub(in crate::queues) has_more: bool,
+    pub(crate) has_more: bool,
 }
 
 /// Decodes batches until they take `max_bytes`. Returns the offset of the first that is left over.
@@ -63,7 +63,7 @@ fn decode(id: PartitionId, batches: &[StoredBatch], max_bytes: usize) -> (Vec<Ar
 
 impl Bodies {
     /// Reads committed records from `offset` on, and waits up to `wait` for the first.
-    pub(in crate::queues) async fn read_records(
+    pub(crate) async fn read_records(
         &self,
         ctx: &RequestContext,
         (topic, id): (&Topic, PartitionId),
@@ -115,7 +115,7 @@ impl Bodies {
     }
 
     /// The record of a message, or `None` if the partition no longer has it.
-    pub(in crate::queues) async fn body(
+    pub(crate) async fn body(
         &self,
         ctx: &RequestContext,
         activity: &Activity,

@@ -2,22 +2,19 @@
 
 use std::ops::Range;
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_record::Record;
 use tidemill_types::PartitionId;
 
 use super::Bodies;
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    queues::{
-        catalog::{definition::Definition, storage::Storage},
-        records::unsigned,
-    },
+    catalog::{definition::Definition, storage::Storage},
+    records::unsigned,
 };
 
 /// A partition with the offsets from its log start to its end.
-pub(in crate::queues) type Extent = (PartitionId, Range<u64>);
+pub(crate) type Extent = (PartitionId, Range<u64>);
 
 /// What this broker knows about a record without waiting.
 pub(super) enum Lookup {
@@ -37,7 +34,7 @@ impl Bodies {
     }
 
     /// The current extent of each partition of a queue that this broker coordinates.
-    pub(in crate::queues) async fn extents(
+    pub(crate) async fn extents(
         &self,
         ctx: &RequestContext,
         queue: &Definition,

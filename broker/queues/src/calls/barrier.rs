@@ -1,14 +1,16 @@
 //! Waits until the other brokers know what this one knows of the metadata.
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::RequestContext, deadline::Deadline, error::RequestError, routing::Scoped,
+};
 use tidemill_types::{MemberRole, SessionId};
 
 use super::{QueueCalls, requests::CatchUp};
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError, routing::Scoped};
 
 impl QueueCalls {
     /// Returns once each other broker has applied the revision that this broker's mirror has now, or has lost its session.
-    pub(crate) fn wait_for_brokers(&self, deadline: Deadline) -> BoxFuture<'_, Result<(), RequestError>> {
+    pub fn wait_for_brokers(&self, deadline: Deadline) -> BoxFuture<'_, Result<(), RequestError>> {
         let table = self.metadata.mirror().table();
         let others = table.members_of(MemberRole::Broker).filter(|broker| broker.id != self.node.member());
         let sessions: Vec<SessionId> = others.filter_map(|broker| broker.session).collect();
@@ -30,7 +32,7 @@ impl QueueCalls {
     }
 
     /// Fails if another process has the address that the session's broker had.
-    pub(in crate::queues) fn check_session(&self, expected: SessionId) -> Result<(), RequestError> {
+    pub(crate) fn check_session(&self, expected: SessionId) -> Result<(), RequestError> {
         if self.metadata.client().session().is_some_and(|own| own.id() == expected) {
             return Ok(());
         }

@@ -3,6 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    access::{RequestContext, require_broker},
+    deadline::Deadline,
+    error::RequestError,
+    peers::{Forwarded, Service},
+    routing::{
+        Doubt, FullDisks, LastPause, Owner, QueueHeader, Request, RetryPolicy, Scoped, Serve, Target,
+        leaves_doubt, with_retry_deadline,
+    },
+};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, Revision, SessionId};
 use tokio::time::Instant;
 
@@ -11,17 +21,7 @@ use super::{
     requests::{Local, TO_QUEUE, dispatch_other, dispatch_to_queue},
     responsible::{Queue, Responsible},
 };
-use crate::{
-    access::{RequestContext, require_broker},
-    deadline::Deadline,
-    error::RequestError,
-    peers::{Forwarded, Service},
-    queues::{catalog::definition::unknown_queue, state_topic},
-    routing::{
-        Doubt, FullDisks, LastPause, Owner, QueueHeader, Request, RetryPolicy, Scoped, Serve, Target,
-        leaves_doubt, with_retry_deadline,
-    },
-};
+use crate::{catalog::definition::unknown_queue, state_topic};
 
 /// The longest that a forwarded operation runs: a long poll and its delivery.
 const MAX_TIMEOUT: Duration = Duration::from_secs(330);
@@ -31,7 +31,7 @@ const ATTEMPT: Duration = Duration::from_secs(25);
 impl QueueCalls {
     /// Admits a request that another broker has forwarded, and waits for the metadata that its sender has. Returns its context,
     /// and the bytes after its header.
-    pub(crate) async fn open_request<'a>(
+    pub async fn open_request<'a>(
         &self,
         ctx: &RequestContext,
         request: &'a [u8],
@@ -47,11 +47,7 @@ impl QueueCalls {
     }
 
     /// Runs an [opened](Self::open_request) request.
-    pub(crate) async fn serve_request(
-        &self,
-        ctx: &RequestContext,
-        request: &[u8],
-    ) -> Result<Bytes, RequestError> {
+    pub async fn serve_request(&self, ctx: &RequestContext, request: &[u8]) -> Result<Bytes, RequestError> {
         let local = self.local()?;
         let response = match request {
             [TO_QUEUE, rest @ ..] => dispatch_to_queue(&*local, ctx, rest)?,
@@ -61,7 +57,7 @@ impl QueueCalls {
     }
 
     /// Runs a request until it succeeds, fails for good, or the deadline passes. `request` creates each attempt.
-    pub(in crate::queues) fn call_responsible<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
+    pub(crate) fn call_responsible<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
         &'a self,
         ctx: &'a RequestContext,
         request: impl Fn() -> Scoped<R> + Send + 'a,
@@ -71,7 +67,7 @@ impl QueueCalls {
 
     /// [`Self::call_responsible`] for a request that waits at its target until `waits_until`. No retry starts after
     /// `retries_until`, but an attempt may still run until the deadline.
-    pub(in crate::queues) fn long_poll<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
+    pub(crate) fn long_poll<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
         &'a self,
         ctx: &'a RequestContext,
         retries_until: Deadline,
@@ -83,7 +79,7 @@ impl QueueCalls {
     }
 
     /// Sends a request to the owner of a partition once, so that an error describes that attempt.
-    pub(in crate::queues) fn call_owner_once<'a, R: Request<Part = Local, Scope = (), Target = Owner>>(
+    pub(crate) fn call_owner_once<'a, R: Request<Part = Local, Scope = (), Target = Owner>>(
         &'a self,
         ctx: &'a RequestContext,
         request: R,
@@ -94,7 +90,7 @@ impl QueueCalls {
     }
 
     /// [`Self::call_responsible`] for a request to the coordinator of a queue.
-    pub(in crate::queues) async fn call_queue<R>(
+    pub(crate) async fn call_queue<R>(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -7,6 +7,9 @@ use std::{
 
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext, deadline::Deadline, error::RequestError, routing::Target,
+};
 use tidemill_types::{GroupName, PartitionId};
 use tokio::sync::Notify;
 
@@ -14,13 +17,10 @@ use super::{
     QueueCalls,
     requests::{AwaitChange, TakeNotices},
 };
-use crate::{
-    access::RequestContext, deadline::Deadline, error::RequestError, queues::step::step_context,
-    routing::Target,
-};
+use crate::step::step_context;
 
 /// The longest that a coordinator holds an [`AwaitChange`]. The room of consumers also changes with time alone.
-pub(in crate::queues) const HOLD: Duration = Duration::from_millis(250);
+pub(crate) const HOLD: Duration = Duration::from_millis(250);
 /// The pause instead, if the coordinator does not respond.
 const PAUSE: Duration = Duration::from_millis(5);
 /// Notices that arise within this time share their requests.
@@ -30,7 +30,7 @@ const MAX_NOTICES: usize = 4_000;
 
 /// A notice for the owner of a partition. With a name, the partition holds the state of that queue, which has new records.
 /// Without one, a queue that reads the partition has changed, and may need fewer records.
-pub(in crate::queues) type Notice = (PartitionId, Option<GroupName>);
+pub(crate) type Notice = (PartitionId, Option<GroupName>);
 
 /// The notices that are not sent yet.
 #[derive(Default)]
@@ -42,7 +42,7 @@ pub(super) struct Outbox {
 impl QueueCalls {
     /// Waits briefly until the queue differs from `seen`, and returns the value for the next call. Without `seen` it returns at
     /// once. A caller that checks its condition after each call therefore misses no change.
-    pub(in crate::queues) fn await_change<'a>(
+    pub(crate) fn await_change<'a>(
         &'a self,
         deadline: Deadline,
         name: &'a GroupName,
@@ -62,13 +62,13 @@ impl QueueCalls {
     }
 
     /// Sends notices in the background, and repeats them until they arrive.
-    pub(in crate::queues) fn notify(&self, notices: impl Iterator<Item = Notice>) {
+    pub(crate) fn notify(&self, notices: impl Iterator<Item = Notice>) {
         self.outbox.notices.lock().extend(notices);
         self.outbox.added.notify_one();
     }
 
     /// Runs until it is dropped.
-    pub(in crate::queues) fn send_notices(&self) -> BoxFuture<'_, ()> {
+    pub(crate) fn send_notices(&self) -> BoxFuture<'_, ()> {
         let task = self.node.background().task("queue notices").on_notify(&self.outbox.added);
         task.min_pause(NOTICE_PAUSE).run(move || self.send_outbox())
     }
@@ -100,7 +100,7 @@ impl QueueCalls {
     }
 
     /// Fails if one of the notices is for another broker, so that its sender looks the owner up again.
-    pub(in crate::queues) fn check_notices(&self, notices: &[Notice]) -> Result<(), RequestError> {
+    pub(crate) fn check_notices(&self, notices: &[Notice]) -> Result<(), RequestError> {
         match notices.iter().find(|(id, _)| matches!(self.router.owner_of(*id), Some(Target::Remote(_)))) {
             Some((id, _)) => Err(RequestError::not_ready(&format!("it does not own partition {id}"))),
             None => Ok(()),

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::access::RequestContext;
 use tidemill_types::GroupName;
 
 use super::{QueueCalls, requests::Describe};
-use crate::access::RequestContext;
 
 /// The longest wait. The messages move later if it ends first.
-pub(in crate::queues) const TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl QueueCalls {
     /// Waits briefly, on any broker, until the queue has no message that is being moved.
-    pub(in crate::queues) fn await_dead_letters<'a>(
+    pub(crate) fn await_dead_letters<'a>(
         &'a self,
         ctx: &RequestContext,
         name: &'a GroupName,

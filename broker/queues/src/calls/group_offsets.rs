@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
-use tidemill_types::{GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId, restore::GroupOffsets};
-
-use super::{QueueCalls, requests::TopicOffsets};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     error::RequestError,
     routing::{Scoped, with_retry_deadline},
 };
+use tidemill_types::{GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId, restore::GroupOffsets};
+
+use super::{QueueCalls, requests::TopicOffsets};
 
 /// Below this feature level, a coordinator may only be able to return the offsets of all topics.
 const TOPIC_OFFSETS_LEVEL: u32 = 20;
@@ -18,7 +18,7 @@ const TOPIC_OFFSETS_LEVEL: u32 = 20;
 impl QueueCalls {
     /// For each of these partitions, the lowest position among the groups that have committed offsets in its topic, with the
     /// group. Without an offset in the partition itself, a group has read nothing of it.
-    pub(in crate::queues) async fn slowest_groups(
+    pub(crate) async fn slowest_groups(
         &self,
         ctx: &RequestContext,
         partitions: &[PartitionId],

@@ -14,9 +14,11 @@ mod wire_tests;
 
 use std::sync::{Arc, OnceLock, Weak};
 
+use tidemill_broker_base::{error::RequestError, metadata::Metadata, node::Node, routing::Router};
+use tidemill_broker_topics::groups::Groups;
+
 use self::{changes::Outbox, requests::LocalHandler};
 use super::catalog::Catalog;
-use crate::{error::RequestError, groups::Groups, metadata::Metadata, node::Node, routing::Router};
 
 /// Sends each request about queues to the broker that is responsible for it, which may be this one.
 pub struct QueueCalls {
@@ -31,7 +33,8 @@ pub struct QueueCalls {
 }
 
 impl QueueCalls {
-    pub(crate) fn new(
+    /// Creates the part.
+    pub fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
         router: Arc<Router>,

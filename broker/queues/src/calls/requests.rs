@@ -1,8 +1,21 @@
-//! The requests between brokers about queues. Their handlers are in `queues/serve.rs`, because they use the parts that send them.
+//! The requests between brokers about queues. Their handlers are in `serve.rs`, because they use the parts that send them.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    api::{
+        AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
+        Record, Redriven, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
+        position::Position,
+    },
+    peers::Service,
+    routing::{GroupCoordinator, Owner, declare_requests},
+};
+use tidemill_broker_topics::{
+    groups::dead_letters::Reach,
+    produce::{Measured, MoveTerms},
+};
 use tidemill_queue::{Action, Admission, Poll, Runs, SettleError, Update, Updated};
 use tidemill_types::{GroupName, PartitionId, SessionId, TopicId, restore::GroupOffsets};
 
@@ -11,32 +24,21 @@ use super::{
     responsible::{Queue, Session},
     wire::{Inspected, LastField, Leased, Origin, Outcomes},
 };
-use crate::{
-    api::{
-        AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
-        Record, Redriven, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements, WorkReport,
-        position::Position,
-    },
-    groups::dead_letters::Reach,
-    peers::Service,
-    produce::{Measured, MoveTerms},
-    queues::receipt::Receipt,
-    routing::{GroupCoordinator, Owner, declare_requests},
-};
+use crate::receipt::Receipt;
 
 /// The first byte of a request to the coordinator of a queue.
 pub(super) const TO_QUEUE: u8 = 0;
 /// The first byte of a request to the coordinator of a FIFO topic, which shares the service of queues.
-pub(crate) const TO_FIFO_TOPIC: u8 = 64;
+pub const TO_FIFO_TOPIC: u8 = 64;
 
 /// Runs every request on this broker.
-pub(in crate::queues) trait LocalHandler: QueueHandlers + OtherHandlers {}
+pub(crate) trait LocalHandler: QueueHandlers + OtherHandlers {}
 
-pub(in crate::queues) type Local = dyn LocalHandler;
+pub(crate) type Local = dyn LocalHandler;
 
 declare_requests! {
     service = Service::Queues, scope_tag = [TO_QUEUE], handlers = QueueHandlers;
-    pub(in crate::queues) fn dispatch_to_queue(local: &Local, ctx, queue: GroupName);
+    pub(crate) fn dispatch_to_queue(local: &Local, ctx, queue: GroupName);
 
     /// Leases messages, and waits for them if there are none.
     #[derive(Copy, Debug)]
@@ -208,7 +210,7 @@ declare_requests! {
 
 declare_requests! {
     service = Service::Queues, scope_tag = [], handlers = OtherHandlers;
-    pub(in crate::queues) fn dispatch_other(local: &Local, ctx, scope: ());
+    pub(crate) fn dispatch_other(local: &Local, ctx, scope: ());
 
     /// Appends the records whose deduplication keys are new within the window. Returns the offset of each record, and whether
     /// it was a duplicate.

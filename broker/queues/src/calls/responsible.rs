@@ -1,17 +1,16 @@
 //! The targets of the requests about queues.
 
+use tidemill_broker_base::routing::{GroupCoordinator, Owner};
 use tidemill_types::{GroupName, PartitionId, SessionId};
 
-use crate::routing::{GroupCoordinator, Owner};
-
 /// A target: the coordinator of this queue, or its host if it is temporary.
-pub(in crate::queues) struct Queue(pub(super) GroupName);
+pub(crate) struct Queue(pub(super) GroupName);
 
 /// A target: the broker that has this session.
-pub(in crate::queues) struct Session(pub(super) SessionId);
+pub(crate) struct Session(pub(super) SessionId);
 
 /// The broker that runs a request.
-pub(in crate::queues) enum Responsible {
+pub(crate) enum Responsible {
     QueueCoordinator(GroupName),
     GroupCoordinator(GroupName),
     Owner(PartitionId),

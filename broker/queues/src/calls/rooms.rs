@@ -3,19 +3,15 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
+use tidemill_broker_topics::produce::{Measured, QueueCoordinators};
 use tidemill_types::GroupName;
 
 use super::{
     QueueCalls,
     requests::{Describe, Measure},
 };
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    produce::{Measured, QueueCoordinators},
-    queues::step::step_context,
-};
+use crate::step::step_context;
 
 /// How long a write waits for the length of a queue.
 const LENGTH_TIMEOUT: Duration = Duration::from_secs(5);

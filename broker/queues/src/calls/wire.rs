@@ -1,55 +1,54 @@
 //! The values in the requests and responses about queues that only brokers use.
 
 use serde::{Deserialize, Serialize};
-use tidemill_queue::{Granted, SkipReason};
-use tidemill_types::Settings;
-
-use crate::{
+use tidemill_broker_base::{
     api::{QueueAccounts, Record},
     error::RequestError,
     peers::Service,
 };
+use tidemill_queue::{Granted, SkipReason};
+use tidemill_types::Settings;
 
 /// One result for each position of a request.
-pub(in crate::queues) type Outcomes = Vec<Result<(), SkipReason>>;
+pub(crate) type Outcomes = Vec<Result<(), SkipReason>>;
 
 /// The response to a poll. The order of the fields is the format.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(in crate::queues) struct Leased {
-    pub(in crate::queues) needs_update: bool,
+pub(crate) struct Leased {
+    pub(crate) needs_update: bool,
     /// The queue's consumer timeout.
-    pub(in crate::queues) timeout_ms: Option<u64>,
+    pub(crate) timeout_ms: Option<u64>,
     /// A message has no record if it has left the queue, or waits for the bucket.
-    pub(in crate::queues) messages: Vec<(Granted, Option<Record>)>,
+    pub(crate) messages: Vec<(Granted, Option<Record>)>,
 }
 
 /// What the coordinator knows about a queue. The order of the fields is the format.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(in crate::queues) struct Inspected {
+pub(crate) struct Inspected {
     /// With the internal ones. The requester's mirror may lag, or have no record of a temporary queue.
-    pub(in crate::queues) settings: Settings,
-    pub(in crate::queues) accounts: QueueAccounts,
-    pub(in crate::queues) consumers: u64,
+    pub(crate) settings: Settings,
+    pub(crate) accounts: QueueAccounts,
+    pub(crate) consumers: u64,
 }
 
-pub(in crate::queues) fn unexpected() -> RequestError {
+pub(crate) fn unexpected() -> RequestError {
     Service::Queues.wrong_response()
 }
 
 /// A field whose default value is not sent. It must be the last one of its request.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::queues) struct LastField<T>(pub(in crate::queues) T);
+pub(crate) struct LastField<T>(pub(crate) T);
 
 /// Whether the headers before the deduplication key of each record are a client's.
-pub(in crate::queues) type FromClient = LastField<bool>;
+pub(crate) type FromClient = LastField<bool>;
 
 /// How the records of a deduplicated write came about. The lowest bit of its number is `from_client`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u32", into = "u32")]
-pub(in crate::queues) struct Origin {
-    pub(in crate::queues) from_client: bool,
+pub(crate) struct Origin {
+    pub(crate) from_client: bool,
     /// The number of partitions over which they were routed by key, or 0. It is sent from feature level 20.
-    pub(in crate::queues) routed_over: u32,
+    pub(crate) routed_over: u32,
 }
 
 impl From<u32> for Origin {

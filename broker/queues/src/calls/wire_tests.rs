@@ -5,18 +5,18 @@
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
-use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
-
-use super::{requests::*, wire::LastField};
-use crate::{
+use tidemill_broker_base::{
     api::{AcquireRequest, DeleteConditions, Header, Record, ShareHolder},
-    produce::Measured,
     routing::{
         QueueHeader, Request, Scoped,
         test_support::{response, scoped_bytes},
     },
 };
+use tidemill_broker_topics::produce::Measured;
+use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
+use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
+
+use super::{requests::*, wire::LastField};
 
 /// Encoded as `8, 5`.
 const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
@@ -187,11 +187,12 @@ fn requests_to_other_targets_keep_their_bytes() {
     assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
     assert_eq!(bytes(CountDeadLetter { group: name("g"), topic: "t".into() }), [8, 1, b'g', 1, b't']);
     assert_eq!(bytes(GroupReach(name("g"))), [9, 1, b'g']);
-    let reach = crate::groups::dead_letters::Reach::Partitions([PARTITION].into());
+    let reach = tidemill_broker_topics::groups::dead_letters::Reach::Partitions([PARTITION].into());
     assert_eq!(response::<GroupReach>(&[1, 24, 2, 1, 8, 5]), reach);
     assert_eq!(bytes(CatchUp(SessionId(3))), [3, 3]);
     response::<CatchUp>(&[1, 0]);
-    let terms = crate::produce::MoveTerms { epoch: tidemill_types::Epoch(3), is_urgent: true };
+    let terms =
+        tidemill_broker_topics::produce::MoveTerms { epoch: tidemill_types::Epoch(3), is_urgent: true };
     assert_eq!(bytes(WriteMove { partition: PARTITION, terms, batch: "b".into() }), [4, 8, 5, 3, 1, 1, b'b']);
     response::<WriteMove>(&[1, 0]);
     assert_eq!(bytes(CloseMove { partition: PARTITION, producer: 1, first: 2, last: 3 }), [5, 8, 5, 2, 4, 6]);

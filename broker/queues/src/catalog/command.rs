@@ -1,18 +1,18 @@
 //! Creates and deletes queues in the metadata, each with its topic in one command that many requests share.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    audit::{Audit, Change, Outcome, groups, outcome_of, topics},
+    error::RequestError,
+    quorum::Batchable,
+};
 use tidemill_types::{
     GroupConfig, GroupMode, Revision, Settings, Version,
     meta::{Command, QueueChange, Rejection, Reply},
 };
 
 use super::{Catalog, definition::Definition};
-use crate::{
-    access::RequestContext,
-    audit::{Audit, Change, Outcome, groups, outcome_of, topics},
-    error::RequestError,
-    quorum::Batchable,
-};
 
 /// The command `Queues`.
 pub(super) struct QueueChanges;
@@ -48,7 +48,7 @@ impl Batchable for QueueChanges {
 
 impl Catalog {
     /// Logs that a queue is about to be purged.
-    pub(in crate::queues) async fn audit_purge(&self, ctx: &RequestContext, queue: &Definition) -> Audit {
+    pub(crate) async fn audit_purge(&self, ctx: &RequestContext, queue: &Definition) -> Audit {
         let change = Change::group("purge queue", queue.name());
         if queue.is_temporary() {
             ctx.audit_temporary(self.node.temporary_lines(), [change])
@@ -94,7 +94,7 @@ impl Catalog {
     }
 
     /// Returns the quorum's decision once this broker's mirror shows it, or what was in its way. `action` names it in errors.
-    pub(in crate::queues) fn change_queue<'a>(
+    pub(crate) fn change_queue<'a>(
         &'a self,
         ctx: &'a RequestContext,
         action: &'a str,

@@ -2,6 +2,13 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{QueueInfo, QueueTopic},
+    error::{RequestError, quoted},
+    metadata::Topic,
+    names::group_name,
+};
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::{GeneratedName, OptionError, Options, keys, visible_settings};
 use tidemill_types::{
@@ -9,46 +16,36 @@ use tidemill_types::{
 };
 
 use super::{Catalog, storage::Storage};
-use crate::{
-    access::RequestContext,
-    api::{QueueInfo, QueueTopic},
-    error::{RequestError, quoted},
-    metadata::Topic,
-    names::group_name,
-};
 
 /// A queue as of one moment.
-pub(in crate::queues) struct Definition {
-    pub(in crate::queues) record: Arc<GroupRecord>,
-    pub(in crate::queues) options: Arc<Options>,
+pub(crate) struct Definition {
+    pub(crate) record: Arc<GroupRecord>,
+    pub(crate) options: Arc<Options>,
     /// Those of its topics that exist. A temporary queue has a stand-in, which is not in the metadata.
-    pub(in crate::queues) topics: Vec<Topic>,
+    pub(crate) topics: Vec<Topic>,
     /// No earlier than the revision of the metadata that it was read from.
-    pub(in crate::queues) revision: u64,
-    pub(in crate::queues) storage: Storage,
+    pub(crate) revision: u64,
+    pub(crate) storage: Storage,
 }
 
-pub(in crate::queues) fn is_queue(record: &GroupRecord) -> bool {
+pub(crate) fn is_queue(record: &GroupRecord) -> bool {
     record.config.mode != GroupMode::Stream
 }
 
 /// Whether the protection of one of the queue's topics covers its messages.
-pub(in crate::queues) fn has_protected_topic(table: &MetaTable, queue: &GroupRecord) -> bool {
+pub(crate) fn has_protected_topic(table: &MetaTable, queue: &GroupRecord) -> bool {
     let mut names = queue.managed_topics().filter_map(|name| TopicName::new(name).ok());
     names.any(|name| table.topic_by_name(&name).is_some_and(|topic| topic.config.protects_queues()))
 }
 
 /// The names of the topics that a queue reads.
-pub(in crate::queues) fn topic_names<'a>(
-    queue: &'a GroupName,
-    options: &'a Options,
-) -> impl Iterator<Item = &'a str> {
+pub(crate) fn topic_names<'a>(queue: &'a GroupName, options: &'a Options) -> impl Iterator<Item = &'a str> {
     let own = options.topics.is_empty().then(|| queue.as_str());
     options.topics.iter().map(TopicName::as_str).chain(own)
 }
 
 /// The queue that the default exchange gives a dead letter with this routing key.
-pub(in crate::queues) fn dead_letter_queue(options: &Options, key: &str) -> String {
+pub(crate) fn dead_letter_queue(options: &Options, key: &str) -> String {
     match &options.dead_letter_namespace {
         Some(namespace) if GeneratedName::parse(key).is_none() => {
             tidemill_routing::scoped_name(namespace, key)
@@ -57,11 +54,11 @@ pub(in crate::queues) fn dead_letter_queue(options: &Options, key: &str) -> Stri
     }
 }
 
-pub(in crate::queues) fn unknown_queue(name: &GroupName) -> RequestError {
+pub(crate) fn unknown_queue(name: &GroupName) -> RequestError {
     RequestError::new(ErrorCode::UnknownQueue, format!("queue {} does not exist", quoted(name.as_str())))
 }
 
-pub(in crate::queues) fn parse_options(settings: &Settings) -> Result<Options, RequestError> {
+pub(crate) fn parse_options(settings: &Settings) -> Result<Options, RequestError> {
     Options::parse(settings).map_err(|e| match &e {
         OptionError::UnknownKey(_) => RequestError::field(
             ErrorCode::UnknownConfigKey,
@@ -76,8 +73,8 @@ pub(in crate::queues) fn parse_options(settings: &Settings) -> Result<Options, R
 }
 
 /// Validates the settings of a group, whichever its mode.
-pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Result<Options, RequestError> {
-    crate::names::check_not_generated(name)?;
+pub(crate) fn validate(name: &GroupName, config: &GroupConfig) -> Result<Options, RequestError> {
+    tidemill_broker_base::names::check_not_generated(name)?;
     if config.mode == GroupMode::Stream {
         let Some((key, _)) = config.settings.iter().find(|(key, _)| key.starts_with("queue.")) else {
             return Ok(Options::default());
@@ -87,7 +84,7 @@ pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Res
     }
     let options = parse_options(&config.settings)?;
     if options.topics.is_empty() {
-        crate::names::user_topic_name("name", name.as_str())?;
+        tidemill_broker_base::names::user_topic_name("name", name.as_str())?;
     }
     match &options.dead_letter_topic {
         Some(dead) if topic_names(name, &options).any(|topic| topic == dead.as_str()) => {
@@ -99,7 +96,7 @@ pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Res
 }
 
 impl Definition {
-    pub(in crate::queues) fn of(catalog: &Catalog, record: Arc<GroupRecord>) -> Self {
+    pub(crate) fn of(catalog: &Catalog, record: Arc<GroupRecord>) -> Self {
         let has_protected_topic = has_protected_topic(&catalog.metadata.mirror().table(), &record);
         let options = Arc::new(Options { has_protected_topic, ..Options::stored(&record.config.settings) });
         let topics = topic_names(&record.name, &options)
@@ -114,19 +111,19 @@ impl Definition {
         }
     }
 
-    pub(in crate::queues) fn name(&self) -> &GroupName {
+    pub(crate) fn name(&self) -> &GroupName {
         &self.record.name
     }
 
-    pub(in crate::queues) fn is_fifo(&self) -> bool {
+    pub(crate) fn is_fifo(&self) -> bool {
         self.record.config.mode == GroupMode::FifoQueue
     }
 
-    pub(in crate::queues) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.topics.iter().flat_map(Topic::partitions)
     }
 
-    pub(in crate::queues) fn topic(&self, id: TopicId) -> Option<&Topic> {
+    pub(crate) fn topic(&self, id: TopicId) -> Option<&Topic> {
         self.topics.iter().find(|topic| topic.id == id)
     }
 
@@ -155,13 +152,13 @@ impl Definition {
     }
 }
 
-pub(in crate::queues) fn is_paused(queue: &GroupRecord) -> bool {
+pub(crate) fn is_paused(queue: &GroupRecord) -> bool {
     queue.config.settings.get(keys::PAUSED).is_some()
 }
 
 impl Catalog {
     /// A stored or temporary queue, as far as this broker knows.
-    pub(in crate::queues) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
+    pub(crate) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
         // A generated name needs no grant, so it must never lead to a stored queue.
         if GeneratedName::parse(name.as_str()).is_some() {
             return self.temporary_definition(name).ok_or_else(|| unknown_queue(name));
@@ -170,16 +167,16 @@ impl Catalog {
     }
 
     /// A stored queue as this broker's mirror has it.
-    pub(in crate::queues) fn stored_definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
+    pub(crate) fn stored_definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
         Ok(Definition::of(self, self.stored_record(name).ok_or_else(|| unknown_queue(name))?))
     }
 
-    pub(in crate::queues) fn stored_record(&self, name: &GroupName) -> Option<Arc<GroupRecord>> {
+    pub(crate) fn stored_record(&self, name: &GroupName) -> Option<Arc<GroupRecord>> {
         self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned()
     }
 
     /// A queue, even if it or its topic was created through another broker a moment ago.
-    pub(in crate::queues) async fn find_queue(
+    pub(crate) async fn find_queue(
         &self,
         ctx: &RequestContext,
         name: &str,
@@ -193,18 +190,18 @@ impl Catalog {
     }
 
     /// All queues in the mirror, in order of name.
-    pub(in crate::queues) fn queue_records(&self) -> Vec<Arc<GroupRecord>> {
+    pub(crate) fn queue_records(&self) -> Vec<Arc<GroupRecord>> {
         self.metadata.mirror().table().groups().filter(|g| is_queue(g)).cloned().collect()
     }
 
     /// The queues in the mirror that read a topic, except those that are read-only on it.
-    pub(in crate::queues) fn queues_of_topic(&self, topic: &str) -> Vec<GroupName> {
+    pub(crate) fn queues_of_topic(&self, topic: &str) -> Vec<GroupName> {
         let Some(readers) = self.metadata.readers(topic) else { return Vec::new() };
         readers.queues().map(|(queue, _)| queue.name.clone()).collect()
     }
 
     /// A temporary queue, or else the queue as the quorum has it now.
-    pub(in crate::queues) async fn current_definition(
+    pub(crate) async fn current_definition(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -217,7 +214,7 @@ impl Catalog {
     }
 
     /// Whether this broker's mirror shows the queue as paused.
-    pub(in crate::queues) fn is_paused(&self, name: &GroupName) -> bool {
+    pub(crate) fn is_paused(&self, name: &GroupName) -> bool {
         self.metadata.mirror().table().group(name).is_some_and(|queue| is_paused(queue))
     }
 }

@@ -2,6 +2,10 @@
 
 use std::{cell::OnceCell, collections::BTreeSet, ops::Bound, sync::Arc};
 
+use tidemill_broker_base::{
+    access::{Flows, Place, Side},
+    metadata::Metadata,
+};
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, keys};
 use tidemill_routing::{Exchange, Hop};
@@ -15,21 +19,17 @@ use super::{
     reach::covers,
     route::{OwnedRoute, first_topic},
 };
-use crate::{
-    access::{Flows, Place, Side},
-    metadata::Metadata,
-};
 
 type Visit<'a> = &'a mut dyn FnMut(Place, Option<&str>);
 
 /// The stored queues, and the temporary ones that have a record.
-pub(crate) fn all_queues(table: &MetaTable) -> impl Iterator<Item = &Arc<GroupRecord>> {
+pub fn all_queues(table: &MetaTable) -> impl Iterator<Item = &Arc<GroupRecord>> {
     table.groups().filter(|group| is_queue(group)).chain(table.temporary_queues())
 }
 
 /// The topics to which the queues of `topic` send dead letters, directly or through exchanges and other queues. A route on which
 /// each message chooses its own queue is left out, because it could lead anywhere.
-pub(crate) fn dead_letter_topics(metadata: &Metadata, topic: &str) -> Vec<String> {
+pub fn dead_letter_topics(metadata: &Metadata, topic: &str) -> Vec<String> {
     /// It limits the work of one request.
     const MAX_PLACES: usize = 1_000;
     let table = metadata.mirror().table();

@@ -1,16 +1,16 @@
 //! Asks the gate about the deletion of a queue, and about changes of its settings.
 
-use tidemill_queue::{Options, deletions, policy::strategy_deletion};
-use tidemill_routing::policy::VirtualHosts;
-use tidemill_types::{GroupConfig, GroupRecord, Settings, gate::Permit};
-
-use super::{Catalog, policy::resolve};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     error::RequestError,
     metadata::gate::{self, Extent},
     names::group_name,
 };
+use tidemill_queue::{Options, deletions, policy::strategy_deletion};
+use tidemill_routing::policy::VirtualHosts;
+use tidemill_types::{GroupConfig, GroupRecord, Settings, gate::Permit};
+
+use super::{Catalog, policy::resolve};
 
 impl Catalog {
     /// Fails if protection would refuse to delete the queue or stream `name`, as far as this broker knows.
@@ -29,7 +29,7 @@ impl Catalog {
 
     /// Fails if `settings`, which include the effect of policies, would remove protected messages of the queue `old` sooner. They
     /// may themselves lift its protection. The result holds only for this version of the queue, so the change must name that.
-    pub(in crate::queues) fn permit_change(
+    pub(crate) fn permit_change(
         &self,
         old: &GroupRecord,
         settings: &Settings,
@@ -38,7 +38,7 @@ impl Catalog {
     }
 
     /// [`Self::permit_change`] if the policies become those in `hosts`.
-    pub(in crate::queues) fn permit_change_under(
+    pub(crate) fn permit_change_under(
         &self,
         old: &GroupRecord,
         settings: &Settings,
@@ -60,7 +60,7 @@ impl Catalog {
 
     /// Gives the changed `config` of the queue `old` the effect of the current policies, and checks it against the protection.
     /// Policies that the protection keeps from the queue stay without effect, and do not stand in the way of other changes.
-    pub(in crate::queues) fn mark_allowed_policies(
+    pub(crate) fn mark_allowed_policies(
         &self,
         old: &GroupRecord,
         config: &mut GroupConfig,

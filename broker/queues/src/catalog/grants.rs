@@ -3,14 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_queue::{Options, keys};
-use tidemill_types::{GroupConfig, GroupMode, GroupName, user::ResourceKind};
-
-use super::{
-    Catalog,
-    definition::{Definition, dead_letter_queue, topic_names},
-};
-use crate::{
+use tidemill_broker_base::{
     access::{
         Permission, RequestContext, Resource, authorize, authorize_or_manage, deny, may_describe,
         require_caller,
@@ -18,15 +11,22 @@ use crate::{
     api::ShareConfig,
     error::RequestError,
 };
+use tidemill_queue::{Options, keys};
+use tidemill_types::{GroupConfig, GroupMode, GroupName, user::ResourceKind};
+
+use super::{
+    Catalog,
+    definition::{Definition, dead_letter_queue, topic_names},
+};
 
 /// Whether a response about `group` may name `topic`. A queue's own topic has a name that the caller knows already.
-pub(in crate::queues) fn sees_topic(ctx: &RequestContext, group: &GroupName, topic: &str) -> bool {
+pub(crate) fn sees_topic(ctx: &RequestContext, group: &GroupName, topic: &str) -> bool {
     topic == group.as_str() || may_describe(ctx, Resource::Topic(topic))
 }
 
 /// Denies `permission` on a topic of `group` that the caller may not see, without naming the topic. Call it before authorizing
 /// a topic that the request itself does not name.
-pub(in crate::queues) fn check_visible(
+pub(crate) fn check_visible(
     ctx: &RequestContext,
     group: &GroupName,
     permission: Permission,
@@ -51,7 +51,7 @@ fn authorize_stored(
 
 /// Checks `write` or `manage` on the topic that a redrive out of `group` moves a message to. The request does not name it, so
 /// the denial does not either.
-pub(in crate::queues) fn authorize_redrive_target(
+pub(crate) fn authorize_redrive_target(
     ctx: &RequestContext,
     group: &GroupName,
     topic: &str,
@@ -69,20 +69,14 @@ pub(in crate::queues) fn authorize_redrive_target(
 }
 
 /// Checks `read` on every topic of the queue, and that it is not exclusive to another connection.
-pub(in crate::queues) fn authorize_reader(
-    ctx: &RequestContext,
-    queue: &Definition,
-) -> Result<(), RequestError> {
+pub(crate) fn authorize_reader(ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
     topic_names(queue.name(), &queue.options)
         .try_for_each(|topic| authorize_stored(ctx, queue.name(), Permission::Read, topic))?;
     queue.check_owner(ctx)
 }
 
 /// Checks `write` on the first topic of the queue.
-pub(in crate::queues) fn authorize_sender(
-    ctx: &RequestContext,
-    queue: &Definition,
-) -> Result<(), RequestError> {
+pub(crate) fn authorize_sender(ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
     let first = topic_names(queue.name(), &queue.options).next().unwrap_or_default();
     authorize_stored(ctx, queue.name(), Permission::Write, first)
 }
@@ -107,7 +101,7 @@ impl Catalog {
         let Some(queue) = GroupName::new(name).ok().and_then(|name| self.definition(&name).ok()) else {
             return false;
         };
-        if crate::names::is_generated_queue_name(name) {
+        if tidemill_broker_base::names::is_generated_queue_name(name) {
             return require_caller(ctx).is_ok();
         }
         let reads = |topic: &str| ctx.permits(Permission::Read, ResourceKind::Topic, topic);
@@ -124,7 +118,7 @@ impl Catalog {
 }
 
 /// Checks `read` on the topics that `config` lists, or `read` or `manage` on a queue's own topic.
-pub(in crate::queues) fn authorize_sources(
+pub(crate) fn authorize_sources(
     ctx: &RequestContext,
     name: &GroupName,
     config: &GroupConfig,
@@ -158,7 +152,7 @@ pub(super) fn default_exchange_queues(options: &Options) -> String {
 
 /// [`authorize_sources`], `describe` on the topics that the change removes, and `write` or `manage` on the dead-letter topic if
 /// it or the queue's topics change.
-pub(in crate::queues) fn authorize_config(
+pub(crate) fn authorize_config(
     ctx: &RequestContext,
     name: &GroupName,
     old: Option<&GroupConfig>,
@@ -202,16 +196,16 @@ pub(in crate::queues) fn authorize_config(
 
 #[cfg(test)]
 mod tests {
-    use tidemill_types::user::Quotas;
-
-    use super::*;
-    use crate::{
+    use tidemill_broker_base::{
         access::{
             Method,
             test_users::{granted, user},
         },
         node::test_support::system,
     };
+    use tidemill_types::user::Quotas;
+
+    use super::*;
 
     #[tokio::test]
     async fn an_expiry_needs_the_grants_of_a_deletion() {

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use tidemill_types::GroupName;
-
-use super::{Catalog, definition::Definition};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::QueueInfo,
     error::RequestError,
     names::group_name,
 };
+use tidemill_types::GroupName;
+
+use super::{Catalog, definition::Definition};
 
 impl Catalog {
     /// A queue's definition from this broker's view of the metadata, which may lag by a moment.
@@ -72,7 +72,7 @@ impl Catalog {
     }
 
     /// The name and the ID of a stored or temporary queue that the caller may describe.
-    pub(crate) fn identify<'a>(
+    pub fn identify<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,

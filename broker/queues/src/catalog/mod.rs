@@ -30,11 +30,13 @@ use std::sync::{Arc, atomic::AtomicU64};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::Access, metadata::Metadata, node::Node, quorum::Batches, routing::Router,
+};
 use tidemill_runtime::Opaque;
 
 use self::command::QueueChanges;
 use super::hosted::table::HostedQueues;
-use crate::{access::Access, metadata::Metadata, node::Node, quorum::Batches, routing::Router};
 
 /// The definitions of stored and temporary queues, and the commands that change them in the metadata.
 pub struct Catalog {
@@ -51,12 +53,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        router: Arc<Router>,
-        access: Arc<Access>,
-    ) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, router: Arc<Router>, access: Arc<Access>) -> Self {
         let (changes, changes_task) = Batches::new(metadata.client().clone());
         Self {
             hosted: Opaque::new(HostedQueues::default()),
@@ -71,7 +69,7 @@ impl Catalog {
     }
 
     /// The users, whose grants the owners of queues and bindings depend on.
-    pub(crate) fn access(&self) -> &Access {
+    pub fn access(&self) -> &Access {
         &self.access
     }
 

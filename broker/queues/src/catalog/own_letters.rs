@@ -5,6 +5,10 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext, error::RequestError, names::group_name, topic_config::WANTED_REPLICATION,
+};
+use tidemill_broker_topics::admin::Admin;
 use tidemill_placement::{BOOKIE_POOLS, OWNER_ZONES};
 use tidemill_queue::keys;
 use tidemill_types::{
@@ -15,22 +19,18 @@ use tidemill_types::{
 };
 
 use super::{Catalog, definition::Definition, own_topic::topic_config};
-use crate::{
-    access::RequestContext, admin::Admin, error::RequestError, names::group_name,
-    topic_config::WANTED_REPLICATION,
-};
 
 /// The settings of the queue's topic that say where its records may be stored.
 const PLACEMENT: [&str; 4] = [BOOKIE_POOLS, OWNER_ZONES, "offload.enabled", WANTED_REPLICATION];
 
 impl Catalog {
     /// The queue that holds the own dead letters of `queue`, if it has had any.
-    pub(in crate::queues) fn own_letters(&self, queue: &GroupName) -> Option<Definition> {
+    pub(crate) fn own_letters(&self, queue: &GroupName) -> Option<Definition> {
         self.stored_definition(&GroupName::new(&own_letters::name_for(queue)).ok()?).ok()
     }
 
     /// [`Self::own_letters`], which it creates if necessary.
-    pub(in crate::queues) fn open_own_letters<'a>(
+    pub(crate) fn open_own_letters<'a>(
         &'a self,
         ctx: &'a RequestContext,
         admin: &'a Admin,

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::topic_settings::DELETE_ON_ACK;
+use tidemill_broker_base::topic_settings::DELETE_ON_ACK;
 
 /// A body of 1 MiB, as SQS allows, with its headers.
 const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
@@ -10,7 +10,7 @@ const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
 const ROLL_BYTES: u64 = 64 << 20;
 
 /// The configuration of a topic that is created for a queue. Only settling removes its messages.
-pub(in crate::queues) fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
+pub(crate) fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
     let defaults = [
         (DELETE_ON_ACK, true.to_string()),
         ("retention.ms", "-1".to_owned()),

@@ -1,17 +1,17 @@
 //! The owner of a queue's dead-lettering. The broker moves dead letters as itself, so it checks that this gives the user who set
 //! it up no access that the user has lost. Workers need no owner, because each of their requests is authorized.
 
+use tidemill_broker_base::{
+    access::{Need, Needs, Owners, RequestContext, Resource, Stop},
+    api::{OwnerInfo, ShareConfig},
+    error::RequestError,
+};
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, keys, policy::has_policy_route};
 use tidemill_routing::{Basis, Owner, Terms, namespace_prefix, prefix_of};
 use tidemill_types::{GroupConfig, GroupMode, GroupName, Settings};
 
 use super::{Catalog, definition::Definition, flows::StoredFlows, reach::is_same_route, route::OwnedRoute};
-use crate::{
-    access::{Need, Needs, Owners, RequestContext, Resource, Stop},
-    api::{OwnerInfo, ShareConfig},
-    error::RequestError,
-};
 
 /// Whether the dead letters have the same sources and destination after a change.
 fn keeps_owner(old: &Options, new: &Options) -> bool {
@@ -43,7 +43,7 @@ impl Catalog {
     }
 
     /// Makes the caller the owner in `config`, unless the dead letters have the same sources and destination as with `old`.
-    pub(in crate::queues) fn mark_owner(
+    pub(crate) fn mark_owner(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -72,7 +72,7 @@ impl Catalog {
 
     /// Sets the owner in a `config` that replaces `old`, if one of them is that of a share group without topics. Whoever chose the
     /// destination of its dead letters owns their route, not the member who subscribes first.
-    pub(in crate::queues) fn mark_share_owner(
+    pub(crate) fn mark_share_owner(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -99,11 +99,7 @@ impl Catalog {
 
     /// The settings with which the caller owns the dead-lettering of a stored queue. `None` if it cannot or does already, or if
     /// that works for another owner.
-    pub(in crate::queues) fn settings_to_take_over(
-        &self,
-        ctx: &RequestContext,
-        queue: &Definition,
-    ) -> Option<Settings> {
+    pub(crate) fn settings_to_take_over(&self, ctx: &RequestContext, queue: &Definition) -> Option<Settings> {
         let route = queue.route();
         let settings = &queue.record.config.settings;
         let is_own_route =
@@ -126,12 +122,12 @@ impl Catalog {
     }
 
     /// Whether a repeated declaration may take the queue's dead-lettering over.
-    pub(in crate::queues) fn needs_new_owner(&self, queue: &Definition) -> bool {
+    pub(crate) fn needs_new_owner(&self, queue: &Definition) -> bool {
         self.is_vacant(queue.route())
     }
 
     /// Fails while the queue's dead-lettering is stopped.
-    pub(in crate::queues) fn check_dead_letter_owner(&self, queue: &Definition) -> Result<(), RequestError> {
+    pub(crate) fn check_dead_letter_owner(&self, queue: &Definition) -> Result<(), RequestError> {
         self.check_queue_owner(queue).map_err(|stop| stop.error(&queue.route()))
     }
 

@@ -1,5 +1,6 @@
 //! Finds the policies of a queue, and writes their effect into its internal settings.
 
+use tidemill_broker_base::access::RequestContext;
 use tidemill_queue::{
     EarlierLimits, GeneratedName, Options, Sharing, keys,
     policy::{self, has_policy_route},
@@ -14,10 +15,9 @@ use super::{
     Catalog,
     definition::{Definition, is_queue},
 };
-use crate::access::RequestContext;
 
 /// A queue on other topics has no policies, because those topics need not belong to its virtual host.
-pub(in crate::queues) fn resolve(hosts: &VirtualHosts, name: &GroupName, settings: &Settings) -> Resolved {
+pub(crate) fn resolve(hosts: &VirtualHosts, name: &GroupName, settings: &Settings) -> Resolved {
     let (name, target) = (name.as_str(), Target::Queue(policy::queue_type(settings)));
     match GeneratedName::parse(name) {
         Some(generated) if generated.sharing != Sharing::Reply => {
@@ -34,11 +34,7 @@ pub(in crate::queues) fn resolve(hosts: &VirtualHosts, name: &GroupName, setting
 }
 
 /// The settings of a queue with the effect of the policies in `hosts`.
-pub(in crate::queues) fn with_policies(
-    hosts: &VirtualHosts,
-    name: &GroupName,
-    settings: &Settings,
-) -> Settings {
+pub(crate) fn with_policies(hosts: &VirtualHosts, name: &GroupName, settings: &Settings) -> Settings {
     const EXCHANGE: &str = "dead-letter-exchange";
     let resolved = resolve(hosts, name, settings);
     let mut definition = resolved.applied().definition;
@@ -50,12 +46,12 @@ pub(in crate::queues) fn with_policies(
 
 impl Catalog {
     /// The virtual hosts in this broker's mirror.
-    pub(crate) fn virtual_hosts(&self) -> VirtualHosts {
+    pub fn virtual_hosts(&self) -> VirtualHosts {
         self.metadata.mirror().table().routing().virtual_hosts().clone()
     }
 
     /// Whether `name` is a stored queue that no policy in `hosts` matches.
-    pub(crate) fn is_unmatched(&self, hosts: &VirtualHosts, name: &GroupName) -> bool {
+    pub fn is_unmatched(&self, hosts: &VirtualHosts, name: &GroupName) -> bool {
         let queue = self.metadata.mirror().table().group(name).filter(|group| is_queue(group)).cloned();
         queue.is_some_and(|queue| {
             let found = resolve(hosts, name, &queue.config.settings);
@@ -64,12 +60,12 @@ impl Catalog {
     }
 
     /// Gives `config` the effect of the current policies.
-    pub(in crate::queues) fn mark_policies(&self, name: &GroupName, config: &mut GroupConfig) {
+    pub(crate) fn mark_policies(&self, name: &GroupName, config: &mut GroupConfig) {
         config.settings = with_policies(&self.virtual_hosts(), name, &config.settings);
     }
 
     /// Records the reach and the owner of the dead letters, unless a policy has chosen where they go.
-    pub(in crate::queues) fn mark_route(
+    pub(crate) fn mark_route(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -86,7 +82,7 @@ impl Catalog {
 
     /// The settings that give a queue the effect of the current policies, unless it has that. Its earlier messages keep their
     /// limits. The policies are read after `queue`, so they are never older than those that it has.
-    pub(in crate::queues) fn settings_for_policies(&self, queue: &GroupRecord) -> Option<Settings> {
+    pub(crate) fn settings_for_policies(&self, queue: &GroupRecord) -> Option<Settings> {
         let old = &queue.config.settings;
         let mut new =
             Some(with_policies(&self.virtual_hosts(), &queue.name, old)).filter(|new| new != old)?;

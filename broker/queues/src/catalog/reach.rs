@@ -3,16 +3,16 @@
 //! The grant for such a route names a queue, but a copy goes to that queue's first topic, which may be any topic and may be chosen
 //! later. The queue therefore stores which other topics the user who set the route could write to.
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::RequestError,
+};
 use tidemill_queue::{Options, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupName};
 
 use super::{
     Catalog,
     definition::{Definition, dead_letter_queue},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    error::RequestError,
 };
 
 /// The widest of all topics, the namespace and `named` that the caller may write to.
@@ -40,7 +40,7 @@ pub(super) fn is_same_route(old: &Options, new: &Options) -> bool {
 
 impl Catalog {
     /// Checks that the default exchange may write the dead letters of `queue` for the queue `target` to `topic`.
-    pub(in crate::queues) fn check_reach(
+    pub(crate) fn check_reach(
         &self,
         queue: &Definition,
         target: &str,
@@ -62,12 +62,7 @@ impl Catalog {
     }
 
     /// Stores the reach in `config`, unless the route is that of `old`.
-    pub(in crate::queues) fn mark_reach(
-        &self,
-        ctx: &RequestContext,
-        old: Option<&Options>,
-        config: &mut GroupConfig,
-    ) {
+    pub(crate) fn mark_reach(&self, ctx: &RequestContext, old: Option<&Options>, config: &mut GroupConfig) {
         let new = Options::stored(&config.settings);
         if old.is_some_and(|old| is_same_route(old, &new)) {
             return;
@@ -86,8 +81,9 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{access::test_users::granted, node::test_support::system};
+
     use super::*;
-    use crate::{access::test_users::granted, node::test_support::system};
 
     #[tokio::test]
     async fn dead_letters_reach_only_the_topics_that_their_user_could_write_to() {

@@ -3,16 +3,16 @@
 //! The queues of a topic decide when it deletes acknowledged records, whether it is deleted with its own queue, and which changes
 //! and messages it refuses. A queue gets that say only from a user who manages the topic. Otherwise it is read-only on the topic.
 
-use tidemill_queue::{Options, keys};
-use tidemill_types::{GroupConfig, GroupMode, GroupName, GroupRecord};
-
-use super::{Catalog, definition::topic_names};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, permits},
     error::RequestError,
     metadata::is_read_only,
     topic_settings::DELETE_ON_ACK,
 };
+use tidemill_queue::{Options, keys};
+use tidemill_types::{GroupConfig, GroupMode, GroupName, GroupRecord};
+
+use super::{Catalog, definition::topic_names};
 
 /// The topics that a group with this configuration reads as a queue.
 fn topics(name: &GroupName, config: &GroupConfig) -> Vec<String> {
@@ -40,7 +40,7 @@ fn added_by_reader(
 impl Catalog {
     /// Checks `manage` on each topic that `config` adds and that deletes on acknowledgement. Such a topic would not keep the
     /// messages of a read-only queue.
-    pub(in crate::queues) fn authorize_deleting_topics(
+    pub(crate) fn authorize_deleting_topics(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -62,7 +62,7 @@ impl Catalog {
 
     /// Records in `config` on which of its topics the queue is read-only. That lasts for as long as it reads them, because a
     /// topic can begin to delete on acknowledgement, or be created again.
-    pub(in crate::queues) fn mark_read_only(
+    pub(crate) fn mark_read_only(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

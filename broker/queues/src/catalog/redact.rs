@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{QueueInfo, RedriveTask, share_config::PREFIX as SETTINGS_PREFIX},
+};
 use tidemill_queue::keys;
 use tidemill_types::{GroupName, Settings};
 
 use super::{Catalog, definition::Definition, grants::sees_topic};
-use crate::{
-    access::RequestContext,
-    api::{QueueInfo, RedriveTask, share_config::PREFIX as SETTINGS_PREFIX},
-};
 
 /// Removes the topics that `sees` rejects from the settings of a queue, or from those that a share group has until it is one.
 fn redact_topics(settings: &mut Settings, sees: impl Fn(&str) -> bool) {
@@ -38,7 +38,7 @@ fn redact_topics(settings: &mut Settings, sees: impl Fn(&str) -> bool) {
 }
 
 /// Also removes the redrive tasks of other users, which name their destinations.
-pub(in crate::queues) fn redact(ctx: &RequestContext, group: &GroupName, settings: &mut Settings) {
+pub(crate) fn redact(ctx: &RequestContext, group: &GroupName, settings: &mut Settings) {
     redact_topics(settings, |topic| sees_topic(ctx, group, topic));
     for task in RedriveTask::all(settings, 0) {
         if !task.is_visible_to(ctx) {
@@ -49,7 +49,7 @@ pub(in crate::queues) fn redact(ctx: &RequestContext, group: &GroupName, setting
 
 impl Definition {
     /// As [`Self::info`], with only what the caller may see.
-    pub(in crate::queues) fn info_for(&self, ctx: &RequestContext, catalog: &Catalog) -> QueueInfo {
+    pub(crate) fn info_for(&self, ctx: &RequestContext, catalog: &Catalog) -> QueueInfo {
         let mut info = QueueInfo { owner: catalog.describe_queue_owner(ctx, self), ..self.info(catalog) };
         if !ctx.principal.is_user() {
             return info;

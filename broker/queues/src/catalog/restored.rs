@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::RequestError,
+};
 use tidemill_partition_log::envelope::cleanup_digest;
 use tidemill_topic_config::deleting_settings;
 use tidemill_types::{
@@ -15,13 +19,9 @@ use tidemill_types::{
 };
 
 use super::{Catalog, definition::is_queue};
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    error::RequestError,
-};
 
 /// Whether the settings of `topic` are unknown, and its ledgers show that it deleted records exactly as `config` does.
-pub(in crate::queues) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) -> bool {
+pub(crate) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) -> bool {
     topic.config.is_unknown()
         && topic.config.is_held()
         && topic.config.settings.parse(FORMER_CLEANUP) == Some(cleanup_digest(config))
@@ -29,7 +29,7 @@ pub(in crate::queues) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) 
 
 impl Catalog {
     /// Asks the gate whether a topic may free what its queues have settled. Their settings decide that too, so their holds count.
-    pub(in crate::queues) fn permit_freeing(&self, id: TopicId) -> Option<Permit> {
+    pub(crate) fn permit_freeing(&self, id: TopicId) -> Option<Permit> {
         let topic = self.metadata.mirror().table().topic(id).cloned()?;
         let readers = self.metadata.readers(topic.name.as_str()).unwrap_or_default();
         let is_held = topic.config.is_held() || readers.queues().any(|(_, options)| options.held);
@@ -37,7 +37,7 @@ impl Catalog {
     }
 
     /// The live topic with this name, unless a manifest manages it.
-    pub(in crate::queues) fn unclaimed_topic(&self, name: &str) -> Option<Arc<TopicRecord>> {
+    pub(crate) fn unclaimed_topic(&self, name: &str) -> Option<Arc<TopicRecord>> {
         let id = self.metadata.topic(name).ok()?.id;
         let table = self.metadata.mirror().table();
         table.topic(id).filter(|_| table.topic_control(id).is_none_or(|c| c.claim.is_none())).cloned()
@@ -45,7 +45,7 @@ impl Catalog {
 
     /// Gives the held `topic` the configuration of a declaration. Its settings are then known, but it stays held. The caller has
     /// authorized that.
-    pub(in crate::queues) fn redeclare_topic<'a>(
+    pub(crate) fn redeclare_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a TopicRecord,
@@ -83,7 +83,7 @@ impl Catalog {
 
     /// Ends the hold of the group or queue `name`, whose settings the caller has confirmed. That includes a queue's own
     /// topic if the caller manages it. Returns whether anything was held.
-    pub(in crate::queues) fn release_hold<'a>(
+    pub(crate) fn release_hold<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -102,7 +102,7 @@ impl Catalog {
 
     /// Ends the hold of the group or queue `name` if a request that has just changed it confirms its settings. The request names
     /// these keys, and found the settings `old`. A queue's own topic is included, unless it has limits of its own.
-    pub(in crate::queues) fn release_if_confirmed<'a>(
+    pub(crate) fn release_if_confirmed<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

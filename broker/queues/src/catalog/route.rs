@@ -2,6 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
+use tidemill_broker_base::{
+    access::{Need, Needs, Permission, Place, Resource, Side},
+    names::without_secret,
+};
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, keys, policy::has_policy_route};
 use tidemill_routing::{Hop, owner_in};
@@ -16,14 +20,11 @@ use super::{
     grants::default_exchange_queues,
     policy::resolve,
 };
-use crate::{
-    access::{Need, Needs, Permission, Place, Resource, Side},
-    names::without_secret,
-};
 
 /// Something that moves messages after the request that set it up has ended.
 #[derive(Clone, Copy)]
-pub(crate) enum OwnedRoute<'a> {
+pub enum OwnedRoute<'a> {
+    /// A binding of an exchange.
     Binding(&'a Binding),
     /// The alternate of an exchange.
     Alternate(&'a ExchangeName, &'a ExchangeConfig),
@@ -90,7 +91,7 @@ fn with_dead_letter_needs<T>(
 
 impl<'a> OwnedRoute<'a> {
     /// Its owner in the stored form.
-    pub(crate) fn owner(self) -> Option<&'a str> {
+    pub fn owner(self) -> Option<&'a str> {
         match self {
             Self::Binding(binding) => owner_in(&binding.arguments),
             Self::Alternate(_, config) => owner_in(&config.settings),
@@ -169,7 +170,7 @@ impl<'a> OwnedRoute<'a> {
     }
 
     /// The policy that has set it up, if one has.
-    pub(crate) fn policy(self, table: &MetaTable) -> Option<Arc<PolicyRecord>> {
+    pub fn policy(self, table: &MetaTable) -> Option<Arc<PolicyRecord>> {
         let hosts = table.routing().virtual_hosts();
         match self {
             Self::Alternate(name, config)

@@ -1,20 +1,20 @@
 //! Chooses, checks and describes the owner of any kind of route.
 
+use tidemill_broker_base::{
+    access::{Access, Owners, Permission, RequestContext, Resource, Stop, owner_name, permits},
+    api::OwnerInfo,
+};
 use tidemill_meta_client::MetaTable;
 use tidemill_routing::{Owner, Terms};
 
 use super::{Catalog, flows::StoredFlows, route::OwnedRoute};
-use crate::{
-    access::{Access, Owners, Permission, RequestContext, Resource, Stop, owner_name, permits},
-    api::OwnerInfo,
-};
 
 /// A caller in the form that its routes store.
-pub(crate) struct NewOwner(Option<String>);
+pub struct NewOwner(Option<String>);
 
 impl NewOwner {
     /// The owner of a route that the caller sets up on these terms. `None` if the caller is not a user.
-    pub(crate) fn on(&self, terms: Terms) -> Option<String> {
+    pub fn on(&self, terms: Terms) -> Option<String> {
         let owner = Owner::parse(self.0.as_deref()?);
         Some(Owner { terms: Some(terms), ..owner }.to_string())
     }
@@ -22,28 +22,28 @@ impl NewOwner {
 
 impl Catalog {
     /// The caller as the owner of what it sets up now.
-    pub(crate) fn new_owner(&self, ctx: &RequestContext) -> NewOwner {
+    pub fn new_owner(&self, ctx: &RequestContext) -> NewOwner {
         NewOwner(self.access.owner_for(ctx))
     }
 
     /// The terms on which the caller would set the route up.
-    pub(crate) fn route_terms(&self, ctx: &RequestContext, route: OwnedRoute<'_>) -> Terms {
+    pub fn route_terms(&self, ctx: &RequestContext, route: OwnedRoute<'_>) -> Terms {
         route.with_needs(&self.metadata.mirror().table(), |needs| ctx.terms(needs))
     }
 
     /// Whether the caller has the grants to set the route up.
-    pub(crate) fn may_set_up(&self, ctx: &RequestContext, route: OwnedRoute<'_>) -> bool {
+    pub fn may_set_up(&self, ctx: &RequestContext, route: OwnedRoute<'_>) -> bool {
         route.with_needs(&self.metadata.mirror().table(), |needs| ctx.meets(needs))
     }
 
     /// Fails while the route is stopped. `table` is the mirror's.
-    pub(crate) fn check_route(&self, table: &MetaTable, route: OwnedRoute<'_>) -> Result<(), Stop> {
+    pub fn check_route(&self, table: &MetaTable, route: OwnedRoute<'_>) -> Result<(), Stop> {
         let owners = route.owner().and_then(|_| self.access.owners());
         owners.map_or(Ok(()), |owners| self.check_route_with(&owners, table, route))
     }
 
     /// As [`Self::check_route`], with these users.
-    pub(crate) fn check_route_with(
+    pub fn check_route_with(
         &self,
         owners: &Owners,
         table: &MetaTable,
@@ -60,26 +60,26 @@ impl Catalog {
     }
 
     /// Fails unless the route's owner exists and has the grants to set it up now.
-    pub(in crate::queues) fn check_owner_grants(&self, route: OwnedRoute<'_>) -> Result<(), Stop> {
+    pub(crate) fn check_owner_grants(&self, route: OwnedRoute<'_>) -> Result<(), Stop> {
         let Some((owner, owners)) = route.owner().zip(self.access.owners()) else { return Ok(()) };
         route.with_needs(&self.metadata.mirror().table(), |needs| owners.check_grants(owner, needs))
     }
 
     /// Whether the route is stopped or has no owner. Only then does repeating its declaration take it over.
-    pub(crate) fn is_vacant(&self, route: OwnedRoute<'_>) -> bool {
+    pub fn is_vacant(&self, route: OwnedRoute<'_>) -> bool {
         let checked = self.check_route(&self.metadata.mirror().table(), route);
         self.lacks_working_owner(route.owner(), &checked)
     }
 
     /// As [`Self::is_vacant`], given the result of checking the owner. It does not ask the quorum.
-    pub(crate) fn lacks_working_owner(&self, owner: Option<&str>, checked: &Result<(), Stop>) -> bool {
+    pub fn lacks_working_owner(&self, owner: Option<&str>, checked: &Result<(), Stop>) -> bool {
         checked.as_ref().is_err_and(|stop| *stop != Stop::Unknown)
             || Access::is_unowned(owner)
             || owner.zip(self.access.owners()).is_some_and(|(owner, owners)| owners.is_deleted(owner))
     }
 
     /// What the caller may know about an object's owner, given the result of checking it.
-    pub(crate) fn describe_owner(
+    pub fn describe_owner(
         &self,
         ctx: &RequestContext,
         owner: Option<&str>,

@@ -3,6 +3,7 @@
 //!
 //! They are read from the declaration and the policies when they are needed, so they also apply to queues of earlier releases.
 
+use tidemill_broker_base::{api::QueueInfo, names::without_secret};
 use tidemill_queue::{
     keys,
     policy::{STRATEGY, asks_at_least_once, has_policy_route, queue_type, sheds_messages},
@@ -16,7 +17,6 @@ use super::{
     definition::Definition,
     policy::{resolve, with_policies},
 };
-use crate::{api::QueueInfo, names::without_secret};
 
 /// The arguments and policy keys that ask for a number of replicas. They take effect when a queue or stream is created.
 const REPLICA_ARGUMENTS: [&str; 3] =
@@ -28,7 +28,7 @@ const TARGET_SIZE: &str = "target-group-size";
 const MIRRORS: &str = "ha-params";
 
 /// Whether a policy with this definition can give a queue a [warning](Catalog::warnings).
-pub(crate) fn asks_for_protection(definition: &Settings) -> bool {
+pub fn asks_for_protection(definition: &Settings) -> bool {
     REPLICA_KEYS.into_iter().chain([STRATEGY, MIRRORS]).any(|key| definition.get(key).is_some())
 }
 
@@ -61,7 +61,7 @@ impl Catalog {
     }
 
     /// Whether a dead letter that its exchange routes nowhere stays in the queue instead of being dropped.
-    pub(in crate::queues) fn keeps_dead_letters(&self, queue: &Definition) -> bool {
+    pub(crate) fn keeps_dead_letters(&self, queue: &Definition) -> bool {
         let (hosts, name, settings) = (self.virtual_hosts(), queue.name(), &queue.record.config.settings);
         let definition = resolve(&hosts, name, settings).applied().definition;
         // The queue follows the deletion of its policy a moment later, and then delivers these messages again.
@@ -71,11 +71,7 @@ impl Catalog {
     }
 
     /// The keys that give the topic of a new queue or stream the replicas which its `settings` or policies ask for.
-    pub(in crate::queues) fn replica_config(
-        &self,
-        name: &GroupName,
-        settings: &Settings,
-    ) -> Vec<(String, String)> {
+    pub(crate) fn replica_config(&self, name: &GroupName, settings: &Settings) -> Vec<(String, String)> {
         let definition = resolve(&self.virtual_hosts(), name, settings).applied().definition;
         let requested = requested_replicas(settings, &definition);
         raised_replication(requested, self.writable_bookies()).map(topic_keys).unwrap_or_default()
@@ -83,7 +79,7 @@ impl Catalog {
 
     /// The keys that raise the topic of the stored queue `name` to the target size of its policies. There are none if it has that
     /// size, or a manifest manages it.
-    pub(in crate::queues) fn target_config(&self, name: &GroupName) -> Vec<(String, String)> {
+    pub(crate) fn target_config(&self, name: &GroupName) -> Vec<(String, String)> {
         self.target_replication(name).map(topic_keys).unwrap_or_default()
     }
 

@@ -9,28 +9,28 @@ use super::{
 };
 
 /// Whether the start depends on when a topic is opened. A time in the future resolves to the end, as `latest` does.
-pub(in crate::queues) fn is_relative(start_at: Option<StartAt>) -> bool {
+pub(crate) fn is_relative(start_at: Option<StartAt>) -> bool {
     matches!(start_at, Some(StartAt::Latest | StartAt::Timestamp(_)))
 }
 
 /// Whether every topic still began at offset 0 when the queue got it. That is not known of a queue without an ID.
-pub(in crate::queues) fn has_whole_topics(queue: &Definition) -> bool {
+pub(crate) fn has_whole_topics(queue: &Definition) -> bool {
     queue.options.id != 0 && !has_trimmed_topics(queue)
 }
 
 /// Whether the topic was created after the queue listed it, so that none of its records is older than the queue's start.
-pub(in crate::queues) fn is_created_later(queue: &Definition, topic: TopicId) -> bool {
+pub(crate) fn is_created_later(queue: &Definition, topic: TopicId) -> bool {
     let newest: Option<u64> = queue.record.config.settings.parse(keys::NEWEST_TOPIC);
     newest.is_some_and(|newest| topic.0 > newest)
 }
 
-pub(in crate::queues) fn has_trimmed_topics(queue: &Definition) -> bool {
+pub(crate) fn has_trimmed_topics(queue: &Definition) -> bool {
     queue.record.config.settings.get(keys::TRIMMED_TOPICS).is_some()
 }
 
 impl Catalog {
     /// Notes in `config` whether it adds a topic that has lost its first records.
-    pub(in crate::queues) fn mark_trimmed(
+    pub(crate) fn mark_trimmed(
         &self,
         name: &GroupName,
         old: Option<&Options>,
@@ -50,12 +50,7 @@ impl Catalog {
     }
 
     /// Notes in `config` which of its topics exist, if its start depends on when they are opened.
-    pub(in crate::queues) fn mark_newest(
-        &self,
-        name: &GroupName,
-        old: Option<&Options>,
-        config: &mut GroupConfig,
-    ) {
+    pub(crate) fn mark_newest(&self, name: &GroupName, old: Option<&Options>, config: &mut GroupConfig) {
         let new = Options::stored(&config.settings);
         if new.id == 0 || !is_relative(config.start_at) {
             config.settings.set(keys::NEWEST_TOPIC, None);

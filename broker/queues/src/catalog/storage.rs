@@ -5,16 +5,17 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{error::RequestError, metadata::Topic};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{
     Catalog,
     definition::{Definition, topic_names},
 };
-use crate::{error::RequestError, metadata::Topic, queues::hosted::table::Hosted};
+use crate::hosted::table::Hosted;
 
 #[derive(Clone)]
-pub(in crate::queues) enum Storage {
+pub(crate) enum Storage {
     /// In the partitions of the queue's topics, from which feeds read them into its index.
     Log,
     /// In the memory of one broker, which indexes each message as it appends it. Only that broker has the [`Hosted`].
@@ -23,7 +24,7 @@ pub(in crate::queues) enum Storage {
 
 impl Storage {
     /// Set on the broker that has the messages in its memory.
-    pub(in crate::queues) fn hosted(&self) -> Option<&Arc<Hosted>> {
+    pub(crate) fn hosted(&self) -> Option<&Arc<Hosted>> {
         match self {
             Self::Log => None,
             Self::Memory(hosted) => hosted.as_ref(),
@@ -33,21 +34,21 @@ impl Storage {
 
 impl Definition {
     /// The topics that are in the metadata. Only they have feeds, transactions and retention.
-    pub(in crate::queues) fn log_topics(&self) -> &[Topic] {
+    pub(crate) fn log_topics(&self) -> &[Topic] {
         match self.storage {
             Storage::Log => &self.topics,
             Storage::Memory(_) => &[],
         }
     }
 
-    pub(in crate::queues) fn log_partitions(&self) -> impl Iterator<Item = PartitionId> {
+    pub(crate) fn log_partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.log_topics().iter().flat_map(Topic::partitions)
     }
 }
 
 impl Catalog {
     /// The topic that new messages of the queue go to, or its stand-in.
-    pub(in crate::queues) fn append_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
+    pub(crate) fn append_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
         match (&queue.storage, queue.topics.first()) {
             (Storage::Memory(_), Some(stand_in)) => Ok(stand_in.clone()),
             _ => self.metadata.topic(topic_names(queue.name(), &queue.options).next().unwrap_or_default()),
@@ -55,7 +56,7 @@ impl Catalog {
     }
 
     /// The queues that get what is appended to `topic`, which is a topic or the [`Self::append_topic`] of `queue`.
-    pub(in crate::queues) fn recipients(&self, queue: Option<&Definition>, topic: &Topic) -> Vec<GroupName> {
+    pub(crate) fn recipients(&self, queue: Option<&Definition>, topic: &Topic) -> Vec<GroupName> {
         match queue {
             Some(queue @ Definition { storage: Storage::Memory(_), .. }) => vec![queue.name().clone()],
             _ => self.metadata.all_readers(&self.metadata.mirror().table(), &topic.name),
@@ -63,7 +64,7 @@ impl Catalog {
     }
 
     /// Whether everything that was appended to such a topic has been deleted.
-    pub(in crate::queues) fn is_deleted(&self, queue: Option<&Definition>, topic: &Topic) -> bool {
+    pub(crate) fn is_deleted(&self, queue: Option<&Definition>, topic: &Topic) -> bool {
         match queue {
             Some(queue @ Definition { storage: Storage::Memory(_), .. }) => {
                 !self.definition(queue.name()).is_ok_and(|now| now.options.id == queue.options.id)
@@ -73,7 +74,7 @@ impl Catalog {
     }
 
     /// Whether a queue that this broker coordinates, or one of its topics, has been changed or deleted since it was read.
-    pub(in crate::queues) fn is_replaced(&self, queue: &Definition) -> bool {
+    pub(crate) fn is_replaced(&self, queue: &Definition) -> bool {
         if let Some(hosted) = queue.storage.hosted() {
             return hosted.messages.lock().is_closed();
         }

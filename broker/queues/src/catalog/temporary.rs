@@ -5,19 +5,19 @@
 
 use std::{num::NonZeroU32, sync::Arc};
 
-use tidemill_queue::{GeneratedName, Options, keys};
-use tidemill_types::{ErrorCode, GroupName, GroupRecord, SessionId, Settings, Subcode};
-
-use super::{Catalog, definition::Definition, storage::Storage};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     error::{RequestError, quoted},
     limits,
     metadata::Topic,
-    queues::hosted::table::{Hosted, generated_id, record, topic_id},
 };
+use tidemill_queue::{GeneratedName, Options, keys};
+use tidemill_types::{ErrorCode, GroupName, GroupRecord, SessionId, Settings, Subcode};
 
-pub(in crate::queues) fn locked(name: &GroupName, why: &str) -> RequestError {
+use super::{Catalog, definition::Definition, storage::Storage};
+use crate::hosted::table::{Hosted, generated_id, record, topic_id};
+
+pub(crate) fn locked(name: &GroupName, why: &str) -> RequestError {
     let message = format!("queue {} {why}", quoted(name.as_str()));
     RequestError::new(ErrorCode::WrongState, message).with_subcode(Subcode::QUEUE_LOCKED)
 }
@@ -45,16 +45,16 @@ impl Definition {
         Self { record, options, topics: vec![topic], revision, storage: Storage::Memory(hosted) }
     }
 
-    pub(in crate::queues) fn is_temporary(&self) -> bool {
+    pub(crate) fn is_temporary(&self) -> bool {
         matches!(self.storage, Storage::Memory(_))
     }
 
-    pub(in crate::queues) fn is_exclusive(&self) -> bool {
+    pub(crate) fn is_exclusive(&self) -> bool {
         self.is_temporary() && self.record.config.settings.get(keys::EXCLUSIVE).is_some()
     }
 
     /// Fails for a temporary queue. `action` is the verb for what is refused.
-    pub(in crate::queues) fn check_stored(&self, action: &str) -> Result<(), RequestError> {
+    pub(crate) fn check_stored(&self, action: &str) -> Result<(), RequestError> {
         if !self.is_temporary() {
             return Ok(());
         }
@@ -63,7 +63,7 @@ impl Definition {
     }
 
     /// Fails if the queue is exclusive to another connection than that of `ctx`.
-    pub(in crate::queues) fn check_owner(&self, ctx: &RequestContext) -> Result<(), RequestError> {
+    pub(crate) fn check_owner(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         let owner = self.storage.hosted().and_then(|hosted| hosted.owner);
         if !self.is_exclusive() || (owner.is_some() && owner == ctx.connection) {
             return Ok(());
@@ -74,7 +74,7 @@ impl Definition {
 
 impl Catalog {
     /// The session that holds the queue, if the name is that of a temporary one. The session may have ended.
-    pub(in crate::queues) fn host_session(&self, name: &GroupName) -> Option<SessionId> {
+    pub(crate) fn host_session(&self, name: &GroupName) -> Option<SessionId> {
         match GeneratedName::parse(name.as_str()) {
             Some(generated) => Some(generated.session),
             None => self.metadata.mirror().table().temporary_queue(name)?.config.host_session(),
@@ -83,7 +83,7 @@ impl Catalog {
 
     /// A temporary queue, as far as this broker knows. Of one with a generated name on another broker, it usually knows
     /// neither the settings nor whether it still exists.
-    pub(in crate::queues) fn temporary_definition(&self, name: &GroupName) -> Option<Definition> {
+    pub(crate) fn temporary_definition(&self, name: &GroupName) -> Option<Definition> {
         let generated = GeneratedName::parse(name.as_str());
         let table = self.metadata.mirror().table();
         let (stored, revision) = (table.temporary_queue(name).cloned(), table.revision().0);

@@ -1,27 +1,27 @@
 //! What a queue needs to know about its topics: where it writes, what deletes their records, and their deduplication windows.
 
-use tidemill_types::{ErrorCode, TopicId};
-
-use super::{Catalog, definition::Definition};
-use crate::{
+use tidemill_broker_base::{
     error::RequestError,
     metadata::Topic,
     topic_settings::{DEDUP_WINDOW, DELETE_ON_ACK},
 };
+use tidemill_types::{ErrorCode, TopicId};
+
+use super::{Catalog, definition::Definition};
 
 /// The deduplication window of a FIFO queue unless one is configured: that of SQS.
-pub(crate) const FIFO_WINDOW_MS: u64 = 300_000;
+pub const FIFO_WINDOW_MS: u64 = 300_000;
 
 impl Catalog {
     /// Whether the queue's topic is deleted with it, unless a resource manages that.
-    pub(in crate::queues) fn has_own_topic(&self, queue: &Definition) -> bool {
+    pub(crate) fn has_own_topic(&self, queue: &Definition) -> bool {
         queue.options.topics.is_empty()
             && queue.topics.first().is_some_and(|topic| self.deletes_on_ack(topic.id))
             && self.queues_of_topic(queue.name().as_str()).iter().eq([queue.name()])
     }
 
     /// The topic that a binding or a redrive writes to. It fails for a temporary queue.
-    pub(in crate::queues) fn first_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
+    pub(crate) fn first_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
         if queue.is_temporary() {
             let why = format!("queue {} is temporary, and has no topic", queue.name());
             return Err(RequestError::new(ErrorCode::Unsupported, why));
@@ -29,11 +29,11 @@ impl Catalog {
         self.append_topic(queue)
     }
 
-    pub(in crate::queues) fn topic_window(&self, topic: &Topic) -> Option<u64> {
+    pub(crate) fn topic_window(&self, topic: &Topic) -> Option<u64> {
         self.metadata.mirror().table().topic(topic.id)?.config.settings.parse(DEDUP_WINDOW)
     }
 
-    pub(in crate::queues) fn queue_window(
+    pub(crate) fn queue_window(
         &self,
         topic: &Topic,
         fifo: bool,
@@ -44,14 +44,14 @@ impl Catalog {
     }
 
     /// The longest deduplication window of a topic and its queues.
-    pub(in crate::queues) fn longest_window(&self, topic: &Topic) -> Option<u64> {
+    pub(crate) fn longest_window(&self, topic: &Topic) -> Option<u64> {
         let queues =
             self.queues_of_topic(&topic.name).into_iter().filter_map(|name| self.definition(&name).ok());
         let windows = queues.filter_map(|queue| self.queue_window(topic, queue.is_fifo(), &queue.options));
         windows.chain(self.topic_window(topic)).max()
     }
 
-    pub(in crate::queues) fn deletes_on_ack(&self, topic: TopicId) -> bool {
+    pub(crate) fn deletes_on_ack(&self, topic: TopicId) -> bool {
         self.metadata
             .mirror()
             .table()

@@ -8,12 +8,12 @@ use super::Catalog;
 
 impl Catalog {
     /// A number that no other request in the cluster gets, and that is not 0.
-    pub(in crate::queues) fn unique_number(&self) -> u64 {
+    pub(crate) fn unique_number(&self) -> u64 {
         stable_hash(self.unique_id().as_bytes()).max(1)
     }
 
     /// Text that no other request in the cluster has.
-    pub(in crate::queues) fn unique_id(&self) -> String {
+    pub(crate) fn unique_id(&self) -> String {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         format!("{}/{}/{number}", self.node.member(), self.node.now_ms())
     }

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_types::{GroupName, PartitionId};
-
-use super::Catalog;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     metadata::UsagePath,
     metrics::usage::{Direction, Place, UsageMeter},
-    queues::state_topic,
 };
+use tidemill_types::{GroupName, PartitionId};
+
+use super::Catalog;
+use crate::state_topic;
 
 /// The meters of one response, so that each partition is looked up once.
-pub(in crate::queues) struct DeliveryMeters<'a> {
+pub(crate) struct DeliveryMeters<'a> {
     catalog: &'a Catalog,
     ctx: &'a RequestContext,
     queue: &'a GroupName,
@@ -23,20 +23,16 @@ pub(in crate::queues) struct DeliveryMeters<'a> {
 }
 
 impl<'a> DeliveryMeters<'a> {
-    pub(in crate::queues) fn new(
-        catalog: &'a Catalog,
-        ctx: &'a RequestContext,
-        queue: &'a GroupName,
-    ) -> Self {
+    pub(crate) fn new(catalog: &'a Catalog, ctx: &'a RequestContext, queue: &'a GroupName) -> Self {
         Self { catalog, ctx, queue, is_nearby: true, meters: BTreeMap::new() }
     }
 
-    pub(in crate::queues) fn in_unknown_zone(self) -> Self {
+    pub(crate) fn in_unknown_zone(self) -> Self {
         Self { is_nearby: false, ..self }
     }
 
     /// The meter for messages from this partition. Those of a stored queue count for their topic.
-    pub(in crate::queues) fn of(&mut self, id: PartitionId) -> &UsageMeter {
+    pub(crate) fn of(&mut self, id: PartitionId) -> &UsageMeter {
         let (catalog, ctx, queue, is_nearby) = (self.catalog, self.ctx, self.queue, self.is_nearby);
         self.meters.entry(id).or_insert_with(|| {
             let metadata = &catalog.metadata;

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, api::Isolation, error::RequestError};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{EarlierLimits, Options, keys};
 use tidemill_types::{
@@ -17,24 +18,19 @@ use tidemill_types::{
 
 use super::GroupConfigs;
 use crate::{
-    access::RequestContext,
-    api::Isolation,
-    error::RequestError,
-    queues::{
-        calls::requests::{Describe, Forget},
-        catalog::definition::{Definition, is_queue},
-    },
+    calls::requests::{Describe, Forget},
+    catalog::definition::{Definition, is_queue},
 };
 
 /// Attempts to change a queue that others change at the same time.
-pub(in crate::queues) const ATTEMPTS: u32 = 10;
+pub(crate) const ATTEMPTS: u32 = 10;
 /// How long a change waits for the queue to read its topics, and for the coordinator to learn of it.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl GroupConfigs {
     /// Replaces the validated configuration of a group of any mode, if `version` is its current one. `config` has no
     /// internal settings, except [`keys::SUBSCRIBED`] and [`keys::OWNER`] for a share group.
-    pub(in crate::queues) fn store_config<'a>(
+    pub(crate) fn store_config<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -56,7 +52,7 @@ impl GroupConfigs {
     }
 
     /// Adds the internal settings to the configuration of a queue. Returns whether it treats messages differently than `old`.
-    pub(in crate::queues) fn complete_config<'a>(
+    pub(crate) fn complete_config<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -73,7 +69,10 @@ impl GroupConfigs {
             let permit = Box::pin(self.permit_first_reader(ctx, name, config)).await?;
             self.catalog.mark_trimmed(name, old_options, config, permit);
             self.catalog.mark_newest(name, old_options, config);
-            crate::metadata::retention_floors::set_queue_floor(config, self.node.config().retention_ms);
+            tidemill_broker_base::metadata::retention_floors::set_queue_floor(
+                config,
+                self.node.config().retention_ms,
+            );
             self.catalog.mark_route(ctx, name, old, config);
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config);
             Ok(affects_messages)
@@ -165,7 +164,7 @@ impl GroupConfigs {
     }
 
     /// Waits until the queue has read every record that was appended before the call.
-    pub(in crate::queues) async fn wait_until_read(
+    pub(crate) async fn wait_until_read(
         &self,
         ctx: &RequestContext,
         queue: &Definition,
@@ -199,7 +198,7 @@ impl GroupConfigs {
     }
 
     /// Makes the queue's deduplication window forget every ID, by changing the keys that later sends get.
-    pub(in crate::queues) async fn reset_deduplication(
+    pub(crate) async fn reset_deduplication(
         &self,
         ctx: &RequestContext,
         queue: &Definition,

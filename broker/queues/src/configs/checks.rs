@@ -2,6 +2,11 @@
 
 use std::{ops::Bound, sync::Arc};
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::RequestError,
+    routing::{Scoped, with_retry_deadline},
+};
 use tidemill_queue::{Length, Options, Overflow, keys};
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, exchange::Destination,
@@ -10,20 +15,15 @@ use tidemill_types::{
 
 use super::GroupConfigs;
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    queues::{
-        calls::requests::{GroupUsage, Measure, ReadShare},
-        catalog::{
-            definition::{self, Definition, is_queue, topic_names},
-            grants::authorize_config,
-        },
+    calls::requests::{GroupUsage, Measure, ReadShare},
+    catalog::{
+        definition::{self, Definition, is_queue, topic_names},
+        grants::authorize_config,
     },
-    routing::{Scoped, with_retry_deadline},
 };
 
 /// The error for a queue that would use the compacted `topic` without asking for that.
-pub(in crate::queues) fn compacted(field: &str, topic: &str) -> RequestError {
+pub(crate) fn compacted(field: &str, topic: &str) -> RequestError {
     let why = format!("topic {topic} is compacted, which deletes waiting messages that share a key");
     let allowed = format!(
         "a topic that is not compacted, or {}=true (--allow-compacted, or delivery.allowCompacted in a manifest)",
@@ -81,7 +81,7 @@ impl GroupConfigs {
     }
 
     /// Refuses the compacted topics that a queue would begin to use without asking for that. It may keep those that it has.
-    pub(in crate::queues) fn check_compaction(
+    pub(crate) fn check_compaction(
         &self,
         name: &GroupName,
         old: Option<&Options>,
@@ -99,7 +99,7 @@ impl GroupConfigs {
     }
 
     /// The part of [`Self::check_compaction`] that also applies to share groups, which may subscribe to any topic.
-    pub(in crate::queues) fn check_dead_letter_compaction(
+    pub(crate) fn check_dead_letter_compaction(
         &self,
         old: Option<&Options>,
         config: &GroupConfig,
@@ -168,11 +168,11 @@ impl GroupConfigs {
         Err(RequestError::invalid_because(keys::TOPICS, &why, allowed))
     }
 
-    pub(in crate::queues) fn check_topic(&self, field: &str, topic: &str) -> Result<(), RequestError> {
+    pub(crate) fn check_topic(&self, field: &str, topic: &str) -> Result<(), RequestError> {
         self.metadata.topic(topic).map(drop).map_err(|e| e.with_field(field, "an existing topic"))
     }
 
-    pub(in crate::queues) fn check_dead_letter_topic(&self, options: &Options) -> Result<(), RequestError> {
+    pub(crate) fn check_dead_letter_topic(&self, options: &Options) -> Result<(), RequestError> {
         options
             .dead_letter_topic
             .iter()
@@ -180,7 +180,7 @@ impl GroupConfigs {
     }
 
     /// Whether a resource claims the group with this name, and whether it has members or committed offsets.
-    pub(in crate::queues) async fn name_usage(
+    pub(crate) async fn name_usage(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

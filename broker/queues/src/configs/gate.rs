@@ -1,6 +1,14 @@
 //! Asks the gate about the queues that come to a topic which deletes on acknowledgement, or leave it. Such a topic keeps everything
 //! while it has no queue, and otherwise only what its queues need.
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::RequestError,
+    metadata::{
+        gate::{self, Extent},
+        is_read_only,
+    },
+};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{Options, deleting_settings};
 use tidemill_types::{
@@ -12,18 +20,10 @@ use tidemill_types::{
 
 use super::GroupConfigs;
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    metadata::{
-        gate::{self, Extent},
-        is_read_only,
-    },
-    queues::{
-        calls::requests::Describe,
-        catalog::{
-            definition::{is_queue, topic_names},
-            start::is_relative,
-        },
+    calls::requests::Describe,
+    catalog::{
+        definition::{is_queue, topic_names},
+        start::is_relative,
     },
 };
 
@@ -70,7 +70,7 @@ impl GroupConfigs {
     }
 
     /// What goes with the queue `name` if its topics stay. It counts the messages only if they matter to the gate.
-    pub(in crate::queues) async fn extent_of(
+    pub(crate) async fn extent_of(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

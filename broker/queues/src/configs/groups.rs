@@ -2,6 +2,13 @@
 //! operations also applies the rules of queues.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, permits},
+    api::GroupSpec,
+    error::RequestError,
+    names::check_not_generated,
+    tenants::Addition,
+};
 use tidemill_group::Declare;
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Settings, TopicName, Version,
@@ -9,14 +16,7 @@ use tidemill_types::{
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, Steps, authorize, permits},
-    api::GroupSpec,
-    error::RequestError,
-    names::check_not_generated,
-    queues::catalog::{grants::sees_topic, redact::redact},
-    tenants::Addition,
-};
+use crate::catalog::{grants::sees_topic, redact::redact};
 
 /// Only a restore sets the hold, but a tool may write back what it has read.
 fn without_hold(mut config: GroupConfig) -> GroupConfig {
@@ -58,7 +58,7 @@ impl GroupConfigs {
     }
 
     /// [`Self::configure_group`], but a queue keeps its hold.
-    pub(in crate::queues) fn replace_config<'a>(
+    pub(crate) fn replace_config<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: GroupName,

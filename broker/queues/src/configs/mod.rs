@@ -11,8 +11,10 @@ mod take_over;
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{metadata::Metadata, node::Node};
+use tidemill_broker_topics::{admin::Admin, fetch::Reads, groups::Groups, produce::Writes};
+
 use super::{base::Base, calls::QueueCalls, catalog::Catalog, sends::Sends};
-use crate::{admin::Admin, fetch::Reads, groups::Groups, metadata::Metadata, node::Node, produce::Writes};
 
 /// Validates and stores the configurations of groups, which may define queues.
 pub struct GroupConfigs {

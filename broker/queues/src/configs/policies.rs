@@ -1,19 +1,15 @@
 //! Changes stored queues for their policies, by the rules for any change of their settings.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, api::policies::PolicyEffect, error::RequestError};
 use tidemill_queue::{Length, Options, Overflow, Row, deletions, keys, policy::strategy_deletion};
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{ErrorCode, GroupName, meta::Rejection, setting::is_lower};
 
 use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{
-    access::RequestContext,
-    api::policies::PolicyEffect,
-    error::RequestError,
-    queues::{
-        calls::requests::Measure,
-        catalog::policy::{resolve, with_policies},
-    },
+    calls::requests::Measure,
+    catalog::policy::{resolve, with_policies},
 };
 
 /// The length above which a queue removes messages that it has accepted.
@@ -32,7 +28,7 @@ fn stricter_keys(name: &GroupName, old: &Options, new: &Options) -> Vec<&'static
 
 impl GroupConfigs {
     /// Fails if the policies in `hosts` would drop messages that the stored queue `name` has now.
-    pub(crate) fn check_policies<'a>(
+    pub fn check_policies<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -50,7 +46,7 @@ impl GroupConfigs {
     }
 
     /// What the policies in `hosts` would do to the stored or temporary queue `name`, if it could lose more messages.
-    pub(crate) fn policy_effect<'a>(
+    pub fn policy_effect<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -90,7 +86,7 @@ impl GroupConfigs {
     }
 
     /// Gives the stored queue `name` the effect of the current policies, if it exists.
-    pub(crate) fn apply_policies<'a>(
+    pub fn apply_policies<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

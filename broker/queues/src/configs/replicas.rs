@@ -3,15 +3,15 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, error::RequestError, metadata::gate::OnHold};
 use tidemill_types::{ErrorCode, GroupName};
 
 use super::GroupConfigs;
-use crate::{access::RequestContext, error::RequestError, metadata::gate::OnHold};
 
 impl GroupConfigs {
     /// Gives the stored queue `name` the replicas that it is to have, if it exists. Only a queue's own topic changes, because
     /// another one can have readers and an owner who have not asked for that.
-    pub(crate) fn apply_target_size<'a>(
+    pub fn apply_target_size<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

@@ -1,13 +1,13 @@
 //! The session timeout of a group as a setting of its own, which is how Kafka's tools change it.
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupConfig, GroupName, Version};
-
-use super::GroupConfigs;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
 };
+use tidemill_types::{ErrorCode, GroupConfig, GroupName, Version};
+
+use super::GroupConfigs;
 
 /// Attempts to change a group that others change at the same time.
 const ATTEMPTS: u32 = 10;

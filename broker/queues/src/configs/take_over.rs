@@ -1,22 +1,18 @@
 //! Gives a queue's dead-lettering a new owner. Other changes of a queue keep its owner, so that an administrator who edits it does
 //! not resume what a revocation has stopped.
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_types::{
     GroupName,
     meta::{QueueChange, Rejection},
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
-use crate::{access::RequestContext, error::RequestError};
 
 impl GroupConfigs {
     /// Makes the caller the owner of dead-lettering that is stopped or has none, if it has the grants to set that up. Call it for
     /// a request that repeats the setup.
-    pub(in crate::queues) async fn take_over(
-        &self,
-        ctx: &RequestContext,
-        name: &GroupName,
-    ) -> Result<(), RequestError> {
+    pub(crate) async fn take_over(&self, ctx: &RequestContext, name: &GroupName) -> Result<(), RequestError> {
         let mut attempts = 0;
         loop {
             attempts += 1;

@@ -1,18 +1,18 @@
 //! Validates a request for a page of messages, and sends it to the queue's coordinator.
 
 use futures::future::BoxFuture;
-
-use super::Consumers;
-use crate::{
+use tidemill_broker_base::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
     api::{BrowseQueueRequest, MessagePage, position::Position},
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
-    queues::{
-        bounds::{DEFAULT_BYTES, MAX_BYTES, limit_or},
-        calls::requests::Browse,
-        catalog::grants::authorize_reader,
-    },
+};
+
+use super::Consumers;
+use crate::{
+    bounds::{DEFAULT_BYTES, MAX_BYTES, limit_or},
+    calls::requests::Browse,
+    catalog::grants::authorize_reader,
 };
 
 const DEFAULT_MESSAGES: u32 = 100;

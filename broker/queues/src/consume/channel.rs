@@ -4,6 +4,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext},
+    api::{ChannelEvent, ConsumerId, ConsumerSpec, Disposition, QueueDelivery, StreamConsumerSpec},
+    deadline::Deadline,
+    error::RequestError,
+    routing::with_retry_deadline,
+};
 use tidemill_meta_client::Session;
 use tidemill_queue::{Action, MAX_CONSUMERS, Refusal, Role, Taken};
 use tidemill_types::ErrorCode;
@@ -19,14 +26,7 @@ use super::{
     link_task::session_lost,
     state::{ChannelState, Consumer, UNLIMITED, Unsettled},
 };
-use crate::{
-    access::{Permission, RequestContext},
-    api::{ChannelEvent, ConsumerId, ConsumerSpec, Disposition, QueueDelivery, StreamConsumerSpec},
-    deadline::Deadline,
-    error::RequestError,
-    queues::catalog::{definition::Definition, grants::authorize_reader},
-    routing::with_retry_deadline,
-};
+use crate::catalog::{definition::Definition, grants::authorize_reader};
 
 /// Consumers and their deliveries. A delivery stays leased, also through a failover of its queue, until it is settled, the
 /// channel closes, or this broker loses its session. Dropping the channel closes it.

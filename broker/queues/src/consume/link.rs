@@ -8,21 +8,17 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext, api::Record, deadline::Deadline, error::RequestError, memory::Charge,
+    metrics::usage::UsageMeter,
+};
 use tidemill_meta_client::Session;
 use tidemill_queue::{Link, MAX_CONSUMERS, Refusal, Role};
 use tidemill_types::{ErrorCode, GroupName, TopicId};
 use tokio::sync::{Notify, watch};
 
 use super::{Consumers, LinkKey, inbox::Inbox, link_task};
-use crate::{
-    access::RequestContext,
-    api::Record,
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    metrics::usage::UsageMeter,
-    queues::catalog::definition::{Definition, unknown_queue},
-};
+use crate::catalog::definition::{Definition, unknown_queue};
 
 /// The memory of a link and its task. The connection that starts it is charged.
 const LINK_BYTES: usize = 12 << 10;

@@ -7,6 +7,15 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::Record,
+    deadline::Deadline,
+    error::RequestError,
+    memory::Charge,
+    metrics::usage::UsageMeter,
+    routing::Scoped,
+};
 use tidemill_meta_client::Session;
 use tidemill_queue::{Granted, Poll, Refusal, Update, Updated};
 use tidemill_types::{ErrorCode, TopicId};
@@ -17,21 +26,12 @@ use super::{
     link::{Content, QueueLink, Recipient},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::Record,
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    metrics::usage::UsageMeter,
-    queues::{
-        bounds::LINK_WAIT,
-        calls::{
-            requests::{PollLink, UpdateLink},
-            wire::Leased,
-        },
-        catalog::usage::DeliveryMeters,
+    bounds::LINK_WAIT,
+    calls::{
+        requests::{PollLink, UpdateLink},
+        wire::Leased,
     },
-    routing::Scoped,
+    catalog::usage::DeliveryMeters,
 };
 
 /// An idle link ends after this long. It stays meanwhile, because a client that gets single messages comes back soon.

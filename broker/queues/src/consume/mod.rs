@@ -25,13 +25,14 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{metadata::Metadata, node::Node};
+use tidemill_broker_topics::messages::Messages;
 use tidemill_runtime::Opaque;
 use tidemill_types::{GroupName, SessionId};
 
 pub use self::{channel::QueueChannel, presence::WorkerPresence, unsent::UnsentLeases};
 use self::{link::QueueLink, unsent::Undoer};
 use super::{base::Base, calls::QueueCalls, catalog::Catalog};
-use crate::{messages::Messages, metadata::Metadata, node::Node};
 
 /// A queue's name and ID, and this broker's session.
 type LinkKey = (GroupName, u64, SessionId);

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext},
+    error::RequestError,
+};
 use tidemill_types::{GroupName, text::label};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::Consumers;
 use crate::{
-    access::{Permission, RequestContext},
-    error::RequestError,
-    queues::{
-        bounds::STREAM_NOTE_INTERVAL,
-        calls::{QueueCalls, requests::NoteStream},
-        catalog::grants::authorize_reader,
-        step::step_context,
-    },
+    bounds::STREAM_NOTE_INTERVAL,
+    calls::{QueueCalls, requests::NoteStream},
+    catalog::grants::authorize_reader,
+    step::step_context,
 };
 
 /// A worker's name is cut to this length.

@@ -3,28 +3,28 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
+    api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
+    error::{RequestError, quoted},
+    limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
+    metrics::usage::content_bytes,
+    routing::{Scoped, leaves_doubt},
+};
 use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, text::label};
 use tokio::time::Instant;
 
 use super::{Consumers, UnsentLeases, presence::MAX_NAME_BYTES};
 use crate::{
-    access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
-    api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
-    error::{RequestError, quoted},
-    limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
-    metrics::usage::content_bytes,
-    queues::{
-        bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, limit_or, millis},
-        calls::{
-            requests::{Peek, PurgeWaiting, Receive, Settle},
-            wire::{self, LastField},
-        },
-        catalog::{definition::Definition, grants::authorize_reader, usage::DeliveryMeters},
-        headers::MAX_ERROR_BYTES,
-        receipt::{self, Receipts},
+    bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, limit_or, millis},
+    calls::{
+        requests::{Peek, PurgeWaiting, Receive, Settle},
+        wire::{self, LastField},
     },
-    routing::{Scoped, leaves_doubt},
+    catalog::{definition::Definition, grants::authorize_reader, usage::DeliveryMeters},
+    headers::MAX_ERROR_BYTES,
+    receipt::{self, Receipts},
 };
 
 const MAX_PEEK: u32 = 1_000;

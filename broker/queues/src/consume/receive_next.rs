@@ -1,6 +1,11 @@
 //! Settles messages and receives the next ones, in one request and one write.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Quota, RequestContext},
+    api::{ReceiveNext, Received, SettleRequest},
+    error::RequestError,
+};
 use tidemill_queue::MAX_LEASE_MS;
 
 use super::{
@@ -8,13 +13,8 @@ use super::{
     receive::{Outcomes, hand_over, merge},
 };
 use crate::{
-    access::{Quota, RequestContext},
-    api::{ReceiveNext, Received, SettleRequest},
-    error::RequestError,
-    queues::{
-        bounds::{bounded_ms, check_id},
-        calls::requests::SettleAndReceive,
-    },
+    bounds::{bounded_ms, check_id},
+    calls::requests::SettleAndReceive,
 };
 
 /// The feature level from which every coordinator knows [`SettleAndReceive`].

@@ -6,6 +6,11 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    access::Receiving,
+    api::{ChannelEvent, ConsumerId, QueueDelivery},
+    error::RequestError,
+};
 use tidemill_queue::{Action, Held, Taken};
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
@@ -14,11 +19,6 @@ use super::{
     inbox::Inbox,
     link::{Attachment, Content, QueueLink},
     stream::{Feed, StreamConsumer},
-};
-use crate::{
-    access::Receiving,
-    api::{ChannelEvent, ConsumerId, QueueDelivery},
-    error::RequestError,
 };
 
 /// Stands for no limit.

@@ -8,6 +8,17 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::{Permission, Receiving, RequestContext, Resource, authorize},
+    api::{Record, StreamConsumerSpec},
+    deadline::Deadline,
+    error::RequestError,
+    memory::{Charge, Holder, Pool},
+    metadata::UsagePath,
+    metrics::usage::{Direction, Place, UsageMeter},
+    names::group_name,
+};
+use tidemill_broker_topics::messages::Cursor;
 use tidemill_types::{Offset, PartitionId};
 use tokio::{
     sync::Notify,
@@ -16,18 +27,7 @@ use tokio::{
 };
 
 use super::{Consumers, inbox::Inbox};
-use crate::{
-    access::{Permission, Receiving, RequestContext, Resource, authorize},
-    api::{Record, StreamConsumerSpec},
-    deadline::Deadline,
-    error::RequestError,
-    memory::{Charge, Holder, Pool},
-    messages::Cursor,
-    metadata::UsagePath,
-    metrics::usage::{Direction, Place, UsageMeter},
-    names::group_name,
-    queues::catalog::definition::unknown_queue,
-};
+use crate::catalog::definition::unknown_queue;
 
 /// The memory of the task and its running fetch.
 const TASK_BYTES: usize = 16 << 10;

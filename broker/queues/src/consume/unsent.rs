@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::node::Node;
 use tidemill_types::GroupName;
 use tokio::{runtime::Handle, sync::Semaphore};
 
 use crate::{
-    node::Node,
-    queues::{
-        calls::{QueueCalls, requests::GiveBack},
-        step::step_context,
-    },
+    calls::{QueueCalls, requests::GiveBack},
+    step::step_context,
 };
 
 /// The most receives whose leases are being undone at once. The leases of further ones run out.

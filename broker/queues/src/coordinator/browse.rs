@@ -5,19 +5,19 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use tidemill_queue::{Grant, Listed, MessageState, Queue};
-use tidemill_record::Record;
-use tidemill_types::{GroupName, PartitionId};
-
-use super::{Coordinator, catch_up::FAR_BEHIND};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{ListedMessage, MessagePage, ReceivedMessage, position::Position},
     deadline::Deadline,
     error::RequestError,
     metadata::{Topic, name_of},
-    queues::{calls::requests::Browse, catalog::definition::Definition, headers, receipt::Receipts, records},
 };
+use tidemill_queue::{Grant, Listed, MessageState, Queue};
+use tidemill_record::Record;
+use tidemill_types::{GroupName, PartitionId};
+
+use super::{Coordinator, catch_up::FAR_BEHIND};
+use crate::{calls::requests::Browse, catalog::definition::Definition, headers, receipt::Receipts, records};
 
 /// The most that one page reads of a partition's unread records.
 const UNREAD_BYTES: u32 = 1 << 20;
@@ -147,7 +147,7 @@ impl PageBuilder<'_> {
 
 impl Coordinator {
     /// Runs a [`Browse`] at the coordinator.
-    pub(in crate::queues) async fn browse_here(
+    pub(crate) async fn browse_here(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -2,19 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
 use tidemill_types::{PartitionId, StartAt};
 use tokio::sync::watch;
 
 use super::Coordinator;
 use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    queues::{
-        bodies::offloaded,
-        catalog::definition::Definition,
-        machines::{activity::Activity, feeds::Progress},
-    },
+    bodies::offloaded,
+    catalog::definition::Definition,
+    machines::{activity::Activity, feeds::Progress},
 };
 
 /// The longest that a request waits for the feeds to catch up.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{access::RequestContext, api::position::Position, error::RequestError};
 use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
 use tidemill_types::GroupName;
 
@@ -11,14 +12,9 @@ use super::{
     redrive_room::{RedriveRoom, RedriveTarget},
 };
 use crate::{
-    access::RequestContext,
-    api::position::Position,
-    error::RequestError,
-    queues::{
-        calls::{requests::RedriveChosen, wire::Outcomes},
-        catalog::{definition::Definition, grants::authorize_redrive_target},
-        machines::activity::{Activity, disk_full},
-    },
+    calls::{requests::RedriveChosen, wire::Outcomes},
+    catalog::{definition::Definition, grants::authorize_redrive_target},
+    machines::activity::{Activity, disk_full},
 };
 
 /// What to do with the message at a position. The number is its index in the request.
@@ -61,7 +57,7 @@ impl Coordinator {
     }
 
     /// Runs a `DeleteChosen` at the coordinator.
-    pub(in crate::queues) async fn delete_chosen(
+    pub(crate) async fn delete_chosen(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -87,7 +83,7 @@ impl Coordinator {
     }
 
     /// Runs a `GiveUpChosen` at the coordinator.
-    pub(in crate::queues) async fn give_up_chosen(
+    pub(crate) async fn give_up_chosen(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -106,7 +102,7 @@ impl Coordinator {
     }
 
     /// Runs a [`RedriveChosen`] at the coordinator. It marks no message before all destinations are authorized.
-    pub(in crate::queues) async fn redrive_chosen(
+    pub(crate) async fn redrive_chosen(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

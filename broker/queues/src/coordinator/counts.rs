@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{DeleteConditions, Isolation, QueueAccounts, QueueStats},
+    error::RequestError,
+};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{PartitionQueue, Queue};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, Subcode};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
-    access::RequestContext,
-    api::{DeleteConditions, Isolation, QueueAccounts, QueueStats},
-    error::RequestError,
-    queues::{
-        calls::wire::Inspected,
-        catalog::{
-            definition::{Definition, unknown_queue},
-            start,
-        },
-        machines::activity::Activity,
-        records::unsigned,
+    calls::wire::Inspected,
+    catalog::{
+        definition::{Definition, unknown_queue},
+        start,
     },
+    machines::activity::Activity,
+    records::unsigned,
 };
 
 /// Adds up the partitions of a queue. `ends` has the last stable offsets of those that it should read.
-pub(in crate::queues) fn accounts(
+pub(crate) fn accounts(
     queue: Option<&Queue>,
     ends: impl Iterator<Item = (PartitionId, u64)>,
 ) -> QueueAccounts {
@@ -47,12 +47,12 @@ pub(in crate::queues) fn accounts(
     QueueAccounts { stats, tally, blocked, overflowed }
 }
 
-pub(in crate::queues) fn waiting_messages(stats: &QueueStats) -> u64 {
+pub(crate) fn waiting_messages(stats: &QueueStats) -> u64 {
     stats.available + stats.unread + stats.delayed
 }
 
 /// Returns the number of messages that wait, unless a condition does not hold.
-pub(in crate::queues) fn check_deletion(
+pub(crate) fn check_deletion(
     name: &GroupName,
     conditions: DeleteConditions,
     stats: &QueueStats,
@@ -72,7 +72,7 @@ pub(in crate::queues) fn check_deletion(
 
 impl Coordinator {
     /// Counts at the coordinator. With `with_blocked`, it includes what open transactions keep the queue from reading.
-    pub(in crate::queues) async fn count_messages(
+    pub(crate) async fn count_messages(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -117,7 +117,7 @@ impl Coordinator {
     }
 
     /// Runs an `Inspect` at the coordinator.
-    pub(in crate::queues) async fn inspect_here(
+    pub(crate) async fn inspect_here(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -6,31 +6,31 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{HandlerFailures, Received, ReceivedMessage},
+    deadline::Deadline,
+    error::RequestError,
+    metadata::Topic,
+};
 use tidemill_queue::{Action, Grant, GrantRequest, Now, Options, SettleError, Store};
 use tidemill_record::Record;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
-    access::RequestContext,
-    api::{HandlerFailures, Received, ReceivedMessage},
-    deadline::Deadline,
-    error::RequestError,
-    metadata::Topic,
-    queues::{
-        bodies::leases::{LeasedRecord, LeasesRead},
-        bounds::DEFAULT_BYTES,
-        calls::requests::{Receive, Settle},
-        catalog::definition::{Definition, unknown_queue},
-        headers,
-        machines::{
-            activity::{Activity, disk_full, on_queue},
-            machine::{Changes, QueueMachine, queue_time},
-        },
-        mover::wait::Moves,
-        receipt::{Receipt, Receipts},
-        records::{self, signed},
+    bodies::leases::{LeasedRecord, LeasesRead},
+    bounds::DEFAULT_BYTES,
+    calls::requests::{Receive, Settle},
+    catalog::definition::{Definition, unknown_queue},
+    headers,
+    machines::{
+        activity::{Activity, disk_full, on_queue},
+        machine::{Changes, QueueMachine, queue_time},
     },
+    mover::wait::Moves,
+    receipt::{Receipt, Receipts},
+    records::{self, signed},
 };
 
 /// A waiting request renews a queue that expires this often, and reads the options of a temporary queue again.
@@ -133,7 +133,7 @@ async fn lease_now(
 }
 
 impl Coordinator {
-    pub(in crate::queues) async fn deliver(
+    pub(crate) async fn deliver(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -271,7 +271,7 @@ impl Coordinator {
     }
 
     /// Takes the first messages of each partition in turn, and returns them in the order in which they were sent.
-    pub(in crate::queues) async fn peek(
+    pub(crate) async fn peek(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -309,7 +309,7 @@ impl Coordinator {
         Ok(Received { messages, ..Received::default() })
     }
 
-    pub(in crate::queues) async fn settle(
+    pub(crate) async fn settle(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -3,6 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    api::Isolation, deadline::Deadline, error::RequestError, memory::Charge, routing::BACKOFF,
+};
 use tidemill_partition_log::{LogState, OffsetSpec};
 use tidemill_queue::{Now, Options, PartitionQueue};
 use tidemill_types::{PartitionId, StartAt};
@@ -13,20 +16,13 @@ use super::{
     selection::{Selection, Selector},
 };
 use crate::{
-    api::Isolation,
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    queues::{
-        bodies::read::Read,
-        bounds::LINK_WAIT,
-        catalog::{definition::Definition, start},
-        headers,
-        machines::{activity::Activity, feeds::Progress, machine::Changes},
-        records::{signed, unsigned},
-        step::{step_context, waiting_context},
-    },
-    routing::BACKOFF,
+    bodies::read::Read,
+    bounds::LINK_WAIT,
+    catalog::{definition::Definition, start},
+    headers,
+    machines::{activity::Activity, feeds::Progress, machine::Changes},
+    records::{signed, unsigned},
+    step::{step_context, waiting_context},
 };
 
 /// Bytes in a read that has reserved its memory.
@@ -383,20 +379,16 @@ impl Feed {
 #[cfg(test)]
 mod tests {
     use futures::{FutureExt, future::BoxFuture};
+    use tidemill_broker_base::{api::Received, coordinator::test_support::NOW, node::test_support::system};
     use tidemill_partition_log::StoredBatch;
     use tidemill_record::{BatchBuilder, Compression, Limits};
     use tidemill_types::Offset;
 
     use super::*;
     use crate::{
-        api::Received,
-        coordinator::test_support::NOW,
-        node::test_support::system,
-        queues::{
-            bodies::chunk::Chunk,
-            calls::{requests::Receive, wire::LastField},
-            coordinator::test_support::SteppedQueue,
-        },
+        bodies::chunk::Chunk,
+        calls::{requests::Receive, wire::LastField},
+        coordinator::test_support::SteppedQueue,
     };
 
     const BODY: &[u8] = b"job";

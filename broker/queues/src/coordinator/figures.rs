@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_base::{api::QueueStats, metrics::Counted};
 use tidemill_types::{GroupName, own_letters};
 use tokio::time::Instant;
 
 use super::Coordinator;
-use crate::{api::QueueStats, metrics::Counted};
 
 impl Coordinator {
     /// Replaces the counts of some queues. `None` stands for one that is not coordinated here.
@@ -29,7 +29,7 @@ impl Coordinator {
     }
 
     /// Each queue here with its counts and its acknowledgements per second.
-    pub(crate) fn figures(&self) -> Vec<(GroupName, QueueStats, f64)> {
+    pub fn figures(&self) -> Vec<(GroupName, QueueStats, f64)> {
         let rates = self.acknowledged.lock().per_second(Instant::now());
         let row = |(name, counted): (GroupName, Counted)| {
             let rate = rates.get(&name).map_or(0.0, |[rate]| *rate);
@@ -50,7 +50,7 @@ impl Coordinator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queues::coordinator::test_support::SteppedQueue;
+    use crate::coordinator::test_support::SteppedQueue;
 
     #[tokio::test(start_paused = true)]
     async fn only_acknowledgements_since_the_first_inspection_count_as_a_rate() {

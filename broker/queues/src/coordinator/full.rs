@@ -6,20 +6,20 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    deadline::Deadline,
+    error::RequestError,
+    metadata::{Topic, is_read_only},
+    topic_settings::DELETE_ON_ACK,
+};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Coordinator, counts,
     maintain::{self, PurgeScope},
 };
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    deadline::Deadline,
-    error::RequestError,
-    metadata::{Topic, is_read_only},
-    queues::{bodies::storage::Extent, catalog::definition::Definition, records::signed, step::step_context},
-    topic_settings::DELETE_ON_ACK,
-};
+use crate::{bodies::storage::Extent, catalog::definition::Definition, records::signed, step::step_context};
 
 /// How long a purge waits for the coordinator to count the messages.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);

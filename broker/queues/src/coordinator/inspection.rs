@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::FutureExt;
+use tidemill_broker_base::{coordinator::handle::Handle, error::RequestError, metrics::Counted};
 use tidemill_meta_client::{MetaEvents, MetaTable, ViewEvent};
 use tidemill_queue::{Overflow, PartitionQueue, Queue, Store, keys};
 use tidemill_types::{GroupName, GroupRecord, PartitionId, meta::Change, usage::Usage};
@@ -15,13 +16,8 @@ use tokio::{task::coop::unconstrained, time::Instant};
 
 use super::{Coordinator, counts};
 use crate::{
-    coordinator::handle::Handle,
-    error::RequestError,
-    metrics::Counted,
-    queues::{
-        catalog::definition::Definition, machines::machine::QueueMachine, records::unsigned, state_topic,
-        step::step_context,
-    },
+    catalog::definition::Definition, machines::machine::QueueMachine, records::unsigned, state_topic,
+    step::step_context,
 };
 
 /// How often every queue is inspected, in case a notice was lost.
@@ -42,7 +38,7 @@ struct Found {
 }
 
 /// Knows which queues need an inspection.
-pub(in crate::queues) struct Inspector {
+pub(crate) struct Inspector {
     coordinator: Arc<Coordinator>,
     events: MetaEvents,
     /// The coordinators that were serving in the last round.
@@ -52,7 +48,7 @@ pub(in crate::queues) struct Inspector {
 }
 
 impl Inspector {
-    pub(in crate::queues) fn new(coordinator: Arc<Coordinator>) -> Self {
+    pub(crate) fn new(coordinator: Arc<Coordinator>) -> Self {
         Self {
             events: coordinator.metadata.mirror().events(),
             coordinator,
@@ -63,7 +59,7 @@ impl Inspector {
     }
 
     /// Finds the queues that may have changed, and returns whether any was found or a partition may be gone.
-    pub(in crate::queues) fn find_due(&mut self) -> bool {
+    pub(crate) fn find_due(&mut self) -> bool {
         let coordinator = self.coordinator.clone();
         let Coordinator { metadata, catalog, machines, .. } = &*coordinator;
         let handles = machines.serving();
@@ -113,12 +109,12 @@ impl Inspector {
     }
 
     /// The stored queues that are due, whichever broker coordinates them.
-    pub(in crate::queues) fn due_records(&self) -> Vec<Arc<GroupRecord>> {
+    pub(crate) fn due_records(&self) -> Vec<Arc<GroupRecord>> {
         self.due.iter().filter_map(|name| self.coordinator.catalog.stored_record(name)).collect()
     }
 
     /// Inspects the queues that are due. One stays due while it is behind, closing or not ready.
-    pub(in crate::queues) async fn inspect(&mut self) -> Result<(), RequestError> {
+    pub(crate) async fn inspect(&mut self) -> Result<(), RequestError> {
         let coordinator = self.coordinator.clone();
         let records = self.due_records();
         let mut by_partition = BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new();
@@ -243,15 +239,13 @@ impl Coordinator {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::coordinator::{machine::StateMachine, test_support::NOW};
     use tidemill_queue::Message;
 
     use super::*;
     use crate::{
-        coordinator::{machine::StateMachine, test_support::NOW},
-        queues::{
-            coordinator::test_support::SteppedQueue,
-            machines::{machine::queue_time, reports::Report},
-        },
+        coordinator::test_support::SteppedQueue,
+        machines::{machine::queue_time, reports::Report},
     };
 
     #[tokio::test(start_paused = true)]

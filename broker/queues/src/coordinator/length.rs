@@ -2,23 +2,20 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
+use tidemill_broker_topics::produce::Measured;
 use tidemill_queue::Admission;
 use tidemill_types::{GroupName, TopicId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND, counts};
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    produce::Measured,
-    queues::{
-        catalog::definition::Definition,
-        machines::{activity::disk_full, machine::Changes},
-    },
+    catalog::definition::Definition,
+    machines::{activity::disk_full, machine::Changes},
 };
 
 impl Coordinator {
     /// What a queue that this broker coordinates admits in all partitions of `topic`.
-    pub(in crate::queues) async fn admission(
+    pub(crate) async fn admission(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -37,7 +34,7 @@ impl Coordinator {
     }
 
     /// Runs a `Measure` at the coordinator. It stores nothing. Records that are not read yet count, but not their bytes.
-    pub(in crate::queues) async fn measure(
+    pub(crate) async fn measure(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -59,7 +56,7 @@ impl Coordinator {
     }
 
     /// Counts messages as dropped that a queue, which this broker coordinates, has refused or missed.
-    pub(in crate::queues) async fn count_refused(
+    pub(crate) async fn count_refused(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

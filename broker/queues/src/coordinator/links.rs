@@ -3,24 +3,24 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Header, Record},
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_queue::{Grant, Granted, Poll, Polled, Update, Updated};
 use tidemill_types::GroupName;
 
 use super::Coordinator;
 use crate::{
-    access::RequestContext,
-    api::{Header, Record},
-    deadline::Deadline,
-    error::RequestError,
-    queues::{
-        bodies::leases::LeaseRead,
-        bounds::LINK_WAIT,
-        calls::wire::Leased,
-        catalog::definition::{Definition, unknown_queue},
-        machines::{
-            activity::{Activity, disk_full},
-            machine::Changes,
-        },
+    bodies::leases::LeaseRead,
+    bounds::LINK_WAIT,
+    calls::wire::Leased,
+    catalog::definition::{Definition, unknown_queue},
+    machines::{
+        activity::{Activity, disk_full},
+        machine::Changes,
     },
 };
 
@@ -58,7 +58,7 @@ impl Coordinator {
 
     /// Applies an update, and stores it together with the leases that it makes possible. The caller deletes a queue that the
     /// update has abandoned.
-    pub(in crate::queues) async fn update_link(
+    pub(crate) async fn update_link(
         self: &Arc<Self>,
         ctx: &RequestContext,
         (name, id): (&GroupName, u64),
@@ -111,7 +111,7 @@ impl Coordinator {
     }
 
     /// Waits for leases that the link has not received, and reads their records.
-    pub(in crate::queues) async fn poll_link(
+    pub(crate) async fn poll_link(
         self: &Arc<Self>,
         ctx: &RequestContext,
         (name, id): (&GroupName, u64),
@@ -178,11 +178,12 @@ impl Coordinator {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use tidemill_broker_base::node::test_support::system;
     use tidemill_queue::Link;
     use tidemill_types::SessionId;
 
     use super::*;
-    use crate::{node::test_support::system, queues::coordinator::test_support::SteppedQueue};
+    use crate::coordinator::test_support::SteppedQueue;
 
     #[tokio::test(start_paused = true)]
     async fn the_poll_of_a_link_does_not_wait_for_queued_operations() {

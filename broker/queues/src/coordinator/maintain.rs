@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::RequestError,
+};
 use tidemill_queue::{Now, PartitionQueue, Runs, Store};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    error::RequestError,
-    queues::{catalog::definition::Definition, machines::activity::Activity, mover::purge::Left},
-};
+use crate::{catalog::definition::Definition, machines::activity::Activity, mover::purge::Left};
 
 /// The most runs of needed offsets in a response. Everything after them counts as needed.
 const MAX_NEEDED_RUNS: usize = 100_000;
 
 /// What a purge removes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::queues) enum PurgeScope {
+pub(crate) enum PurgeScope {
     /// Messages in any state.
     All,
     /// It spares leased messages, and dead letters that move within a few seconds or that the caller cannot remove.
@@ -31,7 +31,7 @@ pub(super) fn messages_before(partition: &PartitionQueue, end: u64) -> u64 {
 }
 
 impl Activity {
-    pub(in crate::queues) async fn needed(
+    pub(crate) async fn needed(
         &self,
         ctx: &RequestContext,
         id: PartitionId,
@@ -73,7 +73,7 @@ impl Coordinator {
     }
 
     /// Removes the earlier messages, and returns their number. If it leaves any that `scope` does not spare, it fails and says so.
-    pub(in crate::queues) async fn purge(
+    pub(crate) async fn purge(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

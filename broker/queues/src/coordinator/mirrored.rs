@@ -1,23 +1,23 @@
 //! Reports a queue's progress to a mirror, and stores that of a source's queue.
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, SettledOffsets},
+    error::RequestError,
+};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{MAX_SETTLED_RUNS, Runs};
 use tidemill_types::{GroupName, PartitionId, mirror};
 
 use super::Coordinator;
 use crate::{
-    access::RequestContext,
-    api::{Isolation, SettledOffsets},
-    error::RequestError,
-    queues::{
-        machines::{activity::Activity, feeds::skip_to, machine::Changes},
-        records::unsigned,
-    },
+    machines::{activity::Activity, feeds::skip_to, machine::Changes},
+    records::unsigned,
 };
 
 impl Activity {
     /// What the queue has settled after its first message in each partition. It is durable when this returns.
-    pub(in crate::queues) async fn settled(
+    pub(crate) async fn settled(
         &self,
         ctx: &RequestContext,
         max_runs: usize,
@@ -40,7 +40,7 @@ impl Activity {
 impl Coordinator {
     /// At the coordinator. It checks the topics in the metadata that also ends the pause, so a late copy cannot move a queue
     /// that already delivers.
-    pub(in crate::queues) async fn store_progress(
+    pub(crate) async fn store_progress(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

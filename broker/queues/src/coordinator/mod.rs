@@ -28,19 +28,19 @@ mod workers;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    memory::Pool, metadata::Metadata, metrics::rates::Rates, node::Node, ownership::Ownership,
+};
+use tidemill_broker_topics::{admin::Admin, fetch::Reads, groups::Groups};
 use tidemill_types::GroupName;
 
 use self::{redrive_room::RedriveTurns, workers::Workers};
 use super::{
     base::Base, bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover,
 };
-use crate::{
-    admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, metrics::rates::Rates,
-    node::Node, ownership::Ownership,
-};
 
 /// Serves the requests for the queues that this broker coordinates, and feeds them with new records.
-pub(crate) struct Coordinator {
+pub struct Coordinator {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,

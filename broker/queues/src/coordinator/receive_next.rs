@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{access::RequestContext, api::Received, error::RequestError};
 use tidemill_queue::{GrantRequest, Now, SettleError, Store};
 use tidemill_types::GroupName;
 
@@ -13,26 +14,21 @@ use super::{
     deliver::{Undelivered, fitting},
 };
 use crate::{
-    access::RequestContext,
-    api::Received,
-    error::RequestError,
-    queues::{
-        bounds::DEFAULT_BYTES,
-        calls::{
-            requests::{Settle, SettleAndReceive},
-            wire::LastField,
-        },
-        catalog::definition::Definition,
-        machines::activity::Activity,
-        records::unsigned,
+    bounds::DEFAULT_BYTES,
+    calls::{
+        requests::{Settle, SettleAndReceive},
+        wire::LastField,
     },
+    catalog::definition::Definition,
+    machines::activity::Activity,
+    records::unsigned,
 };
 
 /// The longest that the response waits for records which are not cached. Their leases are undone after that.
 const MAX_READ_TIME: Duration = Duration::from_millis(100);
 
 impl Coordinator {
-    pub(in crate::queues) async fn settle_and_receive(
+    pub(crate) async fn settle_and_receive(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -2,6 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::RequestContext, api::Redriven, error::RequestError, routing::leaves_doubt,
+};
 use tidemill_queue::Reason;
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
@@ -12,15 +15,9 @@ use super::{
     redrive_room::{RedriveRoom, RedriveTarget},
 };
 use crate::{
-    access::RequestContext,
-    api::Redriven,
-    error::RequestError,
-    queues::{
-        catalog::{definition::Definition, grants::authorize_redrive_target},
-        headers,
-        machines::activity::Activity,
-    },
-    routing::leaves_doubt,
+    catalog::{definition::Definition, grants::authorize_redrive_target},
+    headers,
+    machines::activity::Activity,
 };
 
 /// Messages that a redrive marks at once.
@@ -30,7 +27,7 @@ const REDRIVE_STEP: u64 = 1_000;
 const NOT_STORED: &str = "their topic has refused them, because it is full";
 
 /// Where a redrive moves messages.
-pub(in crate::queues) enum Destination {
+pub(crate) enum Destination {
     /// To this queue, or else each to the queue that gave it up.
     Queue(Option<GroupName>),
     /// Only the dead letters of this consumer group, which reads these partitions.
@@ -52,7 +49,7 @@ fn stopped_redrive(error: RequestError, moved: u64) -> RequestError {
 impl Coordinator {
     /// Marks the waiting messages to be moved, a step at a time, and counts those that have moved. Those for which
     /// their queue has no room stay.
-    pub(in crate::queues) async fn redrive(
+    pub(crate) async fn redrive(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::DeadLetter,
+    error::RequestError,
+    routing::{Scoped, with_retry_deadline},
+};
+use tidemill_broker_topics::fetch::group_recipient;
 use tidemill_queue::Reason;
 use tidemill_types::{GroupName, PartitionId, gate::Cause, give_up::GIVE_UP_LEVEL};
 
 use super::{Coordinator, redrive_room::RedriveTarget};
-use crate::{
-    access::RequestContext,
-    api::DeadLetter,
-    error::RequestError,
-    fetch::group_recipient,
-    queues::{calls::requests::NoteRedriven, catalog::definition::Definition, machines::activity::Activity},
-    routing::{Scoped, with_retry_deadline},
-};
+use crate::{calls::requests::NoteRedriven, catalog::definition::Definition, machines::activity::Activity};
 
 /// Where a record was first published.
 pub(super) type Identity = (PartitionId, i64);

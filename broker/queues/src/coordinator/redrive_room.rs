@@ -7,12 +7,13 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_queue::{Length, Reason};
 use tidemill_types::GroupName;
 use tokio::sync::OwnedMutexGuard;
 
 use super::Coordinator;
-use crate::{access::RequestContext, error::RequestError, queues::calls::requests::Measure};
+use crate::calls::requests::Measure;
 
 /// Where a redrive puts one message.
 pub(super) struct RedriveTarget {

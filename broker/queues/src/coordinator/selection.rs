@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use tidemill_queue::{Message, Now, Options, PartitionQueue, Unread};
 
-use crate::queues::{bodies::chunk::Chunk, headers};
+use crate::{bodies::chunk::Chunk, headers};
 
 /// Records in one step. A batch can have millions.
 const STEP_RECORDS: usize = 10_000;

@@ -2,25 +2,25 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, ShareOffset},
+    error::RequestError,
+};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
-    access::RequestContext,
-    api::{Isolation, ShareOffset},
-    error::RequestError,
-    queues::{
-        machines::{activity::Activity, machine::Changes},
-        records::{signed, unsigned},
-    },
+    machines::{activity::Activity, machine::Changes},
+    records::{signed, unsigned},
 };
 
 /// How long a new member waits for a partition that does not respond. The others are served meanwhile.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Coordinator {
-    pub(in crate::queues) async fn open_partitions(
+    pub(crate) async fn open_partitions(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -33,7 +33,7 @@ impl Coordinator {
         Ok(())
     }
 
-    pub(in crate::queues) async fn read_progress(
+    pub(crate) async fn read_progress(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -56,7 +56,7 @@ impl Coordinator {
         read.await
     }
 
-    pub(in crate::queues) async fn reopen_partitions(
+    pub(crate) async fn reopen_partitions(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -5,29 +5,29 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
+    error::RequestError,
+    limits::MAX_QUEUE_MESSAGES,
+};
 use tidemill_queue::{GrantRequest, SettleError};
 use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, deliver::Undelivered};
 use crate::{
-    access::RequestContext,
-    api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
-    error::RequestError,
-    limits::MAX_QUEUE_MESSAGES,
-    queues::{
-        bodies::leases::{LeasedRecord, LeasesRead},
-        catalog::definition::Definition,
-        headers::stored_name,
-        machines::machine::QueueMachine,
-        mover::wait::Moves,
-        records::signed,
-    },
+    bodies::leases::{LeasedRecord, LeasesRead},
+    catalog::definition::Definition,
+    headers::stored_name,
+    machines::machine::QueueMachine,
+    mover::wait::Moves,
+    records::signed,
 };
 
 const MAX_BYTES: u32 = 2 << 20;
 /// Well within the timeout of one attempt, and within the time for which feeds keep running.
-pub(in crate::queues) const MAX_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Batches are not compressed again, so one record may be as large as its inflated batch.
 const LIMITS: Limits = Limits { batch: 2 * Limits::DEFAULT.inflated, ..Limits::DEFAULT };
 
@@ -65,7 +65,7 @@ fn encode(leased: &[LeasedRecord<'_>]) -> Result<Vec<AcquiredBatch>, BatchError>
 }
 
 impl Coordinator {
-    pub(in crate::queues) async fn lease_records(
+    pub(crate) async fn lease_records(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -128,7 +128,7 @@ impl Coordinator {
         Ok(batches)
     }
 
-    pub(in crate::queues) async fn settle_records(
+    pub(crate) async fn settle_records(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -152,7 +152,7 @@ impl Coordinator {
         Ok(results)
     }
 
-    pub(in crate::queues) async fn release_records(
+    pub(crate) async fn release_records(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -7,45 +7,47 @@ use std::sync::{Arc, atomic::AtomicBool};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::Access,
+    api::Record,
+    common::Common,
+    coordinator::{
+        handle::Handle,
+        test_support::{NOW, Stepped},
+    },
+    names::group_name,
+    producer_ids::ProducerIds,
+    tenants::Tenants,
+};
+use tidemill_broker_topics::{
+    admin::Admin,
+    control::Control,
+    fetch::Reads,
+    groups::test_support::{Parts, parts},
+    messages::Messages,
+    produce::Writes,
+    transactions::Transactions,
+};
 use tidemill_queue::{GeneratedName, Options, Sharing};
 use tidemill_types::{SessionId, Settings};
 
 use super::Coordinator;
 use crate::{
-    access::Access,
-    admin::Admin,
-    api::Record,
-    common::Common,
-    control::Control,
-    coordinator::{
-        handle::Handle,
-        test_support::{NOW, Stepped},
+    base::Base,
+    bodies::Bodies,
+    calls::QueueCalls,
+    catalog::Catalog,
+    hosted::{
+        messages,
+        table::{Hosted, generated_id, record},
     },
-    fetch::Reads,
-    groups::test_support::{Parts, parts},
-    messages::Messages,
-    names::group_name,
-    produce::Writes,
-    producer_ids::ProducerIds,
-    queues::{
-        base::Base,
-        bodies::Bodies,
-        calls::QueueCalls,
-        catalog::Catalog,
-        hosted::{
-            messages,
-            table::{Hosted, generated_id, record},
-        },
-        machines::{
-            Machines,
-            activity::Activity,
-            machine::{Opening, QueueMachine, queue_time},
-        },
-        mover::Mover,
-        sends::Sends,
+    machines::{
+        Machines,
+        activity::Activity,
+        machine::{Opening, QueueMachine, queue_time},
     },
-    tenants::Tenants,
-    transactions::Transactions,
+    mover::Mover,
+    sends::Sends,
 };
 
 /// An empty queue whose partition is open.
@@ -116,7 +118,7 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         producer_ids,
         transactions.clone(),
         tenants.clone(),
-        Arc::new(crate::schemas::Schemas::without_parser(node.clone(), metadata.clone())),
+        Arc::new(tidemill_broker_base::schemas::Schemas::without_parser(node.clone(), metadata.clone())),
         calls.clone(),
     ));
     let messages = Arc::new(Messages::new(

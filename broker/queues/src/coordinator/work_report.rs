@@ -1,21 +1,21 @@
 //! Describes how a queue's workers are doing.
 
-use tidemill_types::GroupName;
-
-use super::Coordinator;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{PartitionWork, WorkReport},
     error::RequestError,
-    queues::calls::requests::NoteStream,
 };
+use tidemill_types::GroupName;
+
+use super::Coordinator;
+use crate::calls::requests::NoteStream;
 
 /// The most partitions in a report.
 const MAX_PARTITIONS: usize = 100;
 
 impl Coordinator {
     /// Lists or removes a stream of a named worker.
-    pub(in crate::queues) async fn note_stream(
+    pub(crate) async fn note_stream(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -27,7 +27,7 @@ impl Coordinator {
     }
 
     /// Runs a `ReadWork`. The requesting broker applies its caller's grants.
-    pub(in crate::queues) async fn work_report(
+    pub(crate) async fn work_report(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -3,13 +3,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use tidemill_broker_base::api::{HandlerFailures, NamedWorker};
 use tidemill_types::GroupName;
 use tokio::time::Instant;
 
-use crate::{
-    api::{HandlerFailures, NamedWorker},
-    queues::bounds::STREAM_NOTE_INTERVAL,
-};
+use crate::bounds::STREAM_NOTE_INTERVAL;
 
 /// The most workers in a description, and the most of one queue whose failures are kept.
 const MAX_LISTED: usize = 100;

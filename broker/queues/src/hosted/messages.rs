@@ -3,15 +3,15 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use tidemill_queue::PartitionQueue;
-use tidemill_record::{Header, Record};
-
-use crate::{
+use tidemill_broker_base::{
     api,
     full::Full,
     memory::{Charge, Holder, Pools},
-    queues::records,
 };
+use tidemill_queue::PartitionQueue;
+use tidemill_record::{Header, Record};
+
+use crate::records;
 
 /// The memory of a queue without messages, besides its name and settings.
 const QUEUE_BYTES: usize = 3 << 10;
@@ -25,7 +25,7 @@ fn size(record: &Record) -> usize {
 }
 
 /// Copies the bytes, because they may be slices of a much larger buffer.
-pub(in crate::queues) fn copy(record: api::Record, now_ms: i64) -> Record {
+pub(crate) fn copy(record: api::Record, now_ms: i64) -> Record {
     let copy = |bytes: Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
     let header = |header: api::Header| Header { key: Bytes::from(header.key), value: copy(header.value) };
     Record {
@@ -37,7 +37,7 @@ pub(in crate::queues) fn copy(record: api::Record, now_ms: i64) -> Record {
     }
 }
 
-pub(in crate::queues) struct Messages {
+pub(crate) struct Messages {
     records: BTreeMap<u64, Record>,
     /// The offset of the next message.
     end: u64,
@@ -52,11 +52,7 @@ pub(in crate::queues) struct Messages {
 impl Messages {
     /// For a queue whose name and settings take `definition_bytes`. `None` if there is no room for it, or the connection that
     /// declares it has too many. Messages have their own pool, so that unread ones cannot stop declarations.
-    pub(in crate::queues) fn new(
-        pools: &Pools,
-        declarer: Option<&Holder>,
-        definition_bytes: usize,
-    ) -> Option<Self> {
+    pub(crate) fn new(pools: &Pools, declarer: Option<&Holder>, definition_bytes: usize) -> Option<Self> {
         // The queue, its record in the mirror, and its options each have a copy.
         let definition =
             Some(pools.temporary_queues.try_charge(declarer, QUEUE_BYTES + 3 * definition_bytes)?);
@@ -64,27 +60,27 @@ impl Messages {
         Some(Self { records: BTreeMap::new(), end: 0, full_since: None, charge, definition })
     }
 
-    pub(in crate::queues) fn get(&self, offset: u64) -> Option<Record> {
+    pub(crate) fn get(&self, offset: u64) -> Option<Record> {
         self.records.get(&offset).cloned()
     }
 
-    pub(in crate::queues) fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.end
     }
 
     /// Whether the queue has ended.
-    pub(in crate::queues) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.definition.is_none()
     }
 
     /// Frees all memory, even if requests still refer to the queue.
-    pub(in crate::queues) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         (self.records, self.charge, self.definition) = (BTreeMap::new(), Charge::default(), None);
     }
 
     /// Adds messages from [`Self::end`] on, or none if they exceed the queue's fair part of the memory. An empty queue takes a
     /// single message of any size that the pool has room for.
-    pub(in crate::queues) fn push(&mut self, records: Vec<Record>, now: Duration) -> Result<(), Full> {
+    pub(crate) fn push(&mut self, records: Vec<Record>, now: Duration) -> Result<(), Full> {
         let bytes = self.charge.bytes() + records.iter().map(size).sum::<usize>();
         let resize = if records.len() == 1 { Charge::try_resize } else { Charge::try_resize_spare };
         if self.is_closed() || !resize(&mut self.charge, bytes) {
@@ -99,7 +95,7 @@ impl Messages {
     }
 
     /// Frees the messages that have left `partition`. It looks at `likely` first, and then at the oldest ones.
-    pub(in crate::queues) fn free(&mut self, partition: &PartitionQueue, likely: &[u64]) {
+    pub(crate) fn free(&mut self, partition: &PartitionQueue, likely: &[u64]) {
         for offset in likely.iter().filter(|offset| !partition.contains(**offset)) {
             self.remove(*offset);
         }
@@ -122,11 +118,11 @@ impl Messages {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{config::BrokerConfig, memory::Memory};
     use tidemill_queue::{Message, Now, Options, Store};
     use tidemill_types::{GroupName, PartitionId, TopicId};
 
     use super::*;
-    use crate::{config::BrokerConfig, memory::Memory};
 
     /// A record that takes `bytes` of the pool.
     fn record(bytes: usize) -> Record {

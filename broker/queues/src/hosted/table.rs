@@ -6,6 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::error::RequestError;
 use tidemill_queue::{Options, Sharing, keys, stable_hash};
 use tidemill_transaction::Connection;
 use tidemill_types::{
@@ -13,11 +14,10 @@ use tidemill_types::{
 };
 
 use super::messages::Messages;
-use crate::error::RequestError;
 
 /// The temporary queues of this broker.
 #[derive(Default)]
-pub(in crate::queues) struct HostedQueues {
+pub(crate) struct HostedQueues {
     table: Mutex<Table>,
 }
 
@@ -32,30 +32,26 @@ struct Table {
 
 impl HostedQueues {
     /// A queue on this broker, even if the quorum has not granted its name yet.
-    pub(in crate::queues) fn get(&self, name: &GroupName) -> Option<Arc<Hosted>> {
+    pub(crate) fn get(&self, name: &GroupName) -> Option<Arc<Hosted>> {
         self.table.lock().queues.get(name).cloned()
     }
 
     /// Makes the coordinator read the queue's definition again.
-    pub(in crate::queues) fn note_changed(&self, name: &GroupName) {
+    pub(crate) fn note_changed(&self, name: &GroupName) {
         self.table.lock().ended.push(name.clone());
     }
 
-    pub(in crate::queues) fn take_ended(&self) -> Vec<GroupName> {
+    pub(crate) fn take_ended(&self) -> Vec<GroupName> {
         std::mem::take(&mut self.table.lock().ended)
     }
 
     /// All queues on this broker in order of name.
-    pub(in crate::queues) fn all(&self) -> Vec<Arc<Hosted>> {
+    pub(crate) fn all(&self) -> Vec<Arc<Hosted>> {
         self.table.lock().queues.values().cloned().collect()
     }
 
     /// Returns false if a queue on this broker has the name.
-    pub(in crate::queues) fn insert(
-        &self,
-        hosted: &Arc<Hosted>,
-        sharing: Sharing,
-    ) -> Result<bool, RequestError> {
+    pub(crate) fn insert(&self, hosted: &Arc<Hosted>, sharing: Sharing) -> Result<bool, RequestError> {
         let mut table = self.table.lock();
         if table.queues.contains_key(hosted.name()) {
             return Ok(false);
@@ -72,7 +68,7 @@ impl HostedQueues {
     }
 
     /// Removes a queue, and returns whether it was still there.
-    pub(in crate::queues) fn remove(&self, hosted: &Arc<Hosted>) -> bool {
+    pub(crate) fn remove(&self, hosted: &Arc<Hosted>) -> bool {
         let (mut table, name) = (self.table.lock(), hosted.name().clone());
         if !table.queues.get(&name).is_some_and(|current| Arc::ptr_eq(current, hosted)) {
             return false;
@@ -86,19 +82,19 @@ impl HostedQueues {
     }
 
     /// Lets a connection have exclusive queues.
-    pub(in crate::queues) fn add_owner(&self, connection: Connection) {
+    pub(crate) fn add_owner(&self, connection: Connection) {
         self.table.lock().owned.insert(connection, BTreeSet::new());
     }
 
     /// The exclusive queues of a connection.
-    pub(in crate::queues) fn owned_by(&self, connection: Connection) -> Vec<Arc<Hosted>> {
+    pub(crate) fn owned_by(&self, connection: Connection) -> Vec<Arc<Hosted>> {
         let table = self.table.lock();
         let names = table.owned.get(&connection).into_iter().flatten();
         names.filter_map(|name| table.queues.get(name).cloned()).collect()
     }
 
     /// Returns the exclusive queues of a connection, which can get no further one.
-    pub(in crate::queues) fn remove_owner(&self, connection: Connection) -> Vec<Arc<Hosted>> {
+    pub(crate) fn remove_owner(&self, connection: Connection) -> Vec<Arc<Hosted>> {
         let mut table = self.table.lock();
         let names = table.owned.remove(&connection).unwrap_or_default();
         names.iter().filter_map(|name| table.queues.get(name).cloned()).collect()
@@ -106,51 +102,51 @@ impl HostedQueues {
 }
 
 /// A temporary queue on this broker. Its leases and counts are in the coordinator's store.
-pub(in crate::queues) struct Hosted {
-    pub(in crate::queues) name: GroupName,
-    pub(in crate::queues) id: u64,
+pub(crate) struct Hosted {
+    pub(crate) name: GroupName,
+    pub(crate) id: u64,
     /// Its record, and the options in that. Only policies change them.
-    pub(in crate::queues) definition: Mutex<(Arc<GroupRecord>, Arc<Options>)>,
-    pub(in crate::queues) session: SessionId,
+    pub(crate) definition: Mutex<(Arc<GroupRecord>, Arc<Options>)>,
+    pub(crate) session: SessionId,
     /// Set if the queue is exclusive.
-    pub(in crate::queues) owner: Option<Connection>,
+    pub(crate) owner: Option<Connection>,
     /// Whether the metadata may have its record.
-    pub(in crate::queues) is_recorded: AtomicBool,
+    pub(crate) is_recorded: AtomicBool,
     /// Counts a queue with a generated name for its tenants, until the queue ends.
-    pub(in crate::queues) slot: Mutex<Option<crate::tenants::QueueSlot>>,
-    pub(in crate::queues) messages: Mutex<Messages>,
+    pub(crate) slot: Mutex<Option<tidemill_broker_base::tenants::QueueSlot>>,
+    pub(crate) messages: Mutex<Messages>,
 }
 
 impl Hosted {
-    pub(in crate::queues) fn name(&self) -> &GroupName {
+    pub(crate) fn name(&self) -> &GroupName {
         &self.name
     }
 
-    pub(in crate::queues) fn record(&self) -> Arc<GroupRecord> {
+    pub(crate) fn record(&self) -> Arc<GroupRecord> {
         self.definition.lock().0.clone()
     }
 
-    pub(in crate::queues) fn options(&self) -> Arc<Options> {
+    pub(crate) fn options(&self) -> Arc<Options> {
         self.definition.lock().1.clone()
     }
 
     /// Stands for its only partition.
-    pub(in crate::queues) fn partition(&self) -> PartitionId {
+    pub(crate) fn partition(&self) -> PartitionId {
         PartitionId { topic: topic_id(self.id), index: 0 }
     }
 }
 
 /// No real topic has an ID this high, and each queue gets its own, so that the IDs of their messages differ.
-pub(in crate::queues) fn topic_id(queue_id: u64) -> TopicId {
+pub(crate) fn topic_id(queue_id: u64) -> TopicId {
     TopicId(queue_id | (1 << 63))
 }
 
 /// Every broker can derive the ID of a queue from its generated name.
-pub(in crate::queues) fn generated_id(name: &GroupName) -> u64 {
+pub(crate) fn generated_id(name: &GroupName) -> u64 {
     stable_hash(name.as_str().as_bytes()).max(1)
 }
 
-pub(in crate::queues) fn record(
+pub(crate) fn record(
     name: &GroupName,
     id: u64,
     session: SessionId,

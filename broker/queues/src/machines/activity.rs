@@ -7,6 +7,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    coordinator::{handle::Handle, machine::Effects},
+    deadline::Deadline,
+    error::RequestError,
+    memory::Charge,
+    metadata::{Topic, name_of},
+};
 use tidemill_partition_log::PartitionLog;
 use tidemill_queue::{Now, PartitionQueue, Store, keys};
 use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId};
@@ -22,18 +29,11 @@ use super::{
     withheld::Withheld,
 };
 use crate::{
-    coordinator::{handle::Handle, machine::Effects},
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    metadata::{Topic, name_of},
-    queues::{
-        catalog::{
-            definition::{Definition, unknown_queue},
-            storage::Storage,
-        },
-        state_topic,
+    catalog::{
+        definition::{Definition, unknown_queue},
+        storage::Storage,
     },
+    state_topic,
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -41,32 +41,32 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The memory of a stored queue that is in use, with the task of one feed. A temporary queue has its own charge.
 const ACTIVITY_BYTES: usize = 7 << 10;
 
-pub(in crate::queues) struct Activity {
-    pub(in crate::queues) name: GroupName,
+pub(crate) struct Activity {
+    pub(crate) name: GroupName,
     /// A queue that is created again under the name gets another activity.
-    pub(in crate::queues) queue_id: u64,
-    pub(in crate::queues) handle: Handle<QueueMachine>,
-    pub(in crate::queues) storage: Storage,
-    pub(in crate::queues) feeds: Mutex<Feeds>,
+    pub(crate) queue_id: u64,
+    pub(crate) handle: Handle<QueueMachine>,
+    pub(crate) storage: Storage,
+    pub(crate) feeds: Mutex<Feeds>,
     /// Ends the long waits of feeds and polls when a partition is closed or opened again, or becomes or stops being a mirror.
-    pub(in crate::queues) reopened: tokio::sync::watch::Sender<()>,
-    pub(in crate::queues) link_watches: LinkWatches,
-    pub(in crate::queues) withheld: Mutex<Withheld>,
+    pub(crate) reopened: tokio::sync::watch::Sender<()>,
+    pub(crate) link_watches: LinkWatches,
+    pub(crate) withheld: Mutex<Withheld>,
     /// Only the holder fetches bodies, because others probably need the same records.
-    pub(in crate::queues) reading: tokio::sync::Mutex<()>,
+    pub(crate) reading: tokio::sync::Mutex<()>,
     /// Held by the task that moves messages.
-    pub(in crate::queues) mover: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) mover: Arc<tokio::sync::Mutex<()>>,
     /// Whether that task has found messages that cannot move until somebody changes the configuration.
-    pub(in crate::queues) moves_blocked: tokio::sync::watch::Sender<bool>,
+    pub(crate) moves_blocked: tokio::sync::watch::Sender<bool>,
     /// The average size of the messages that were delivered last, or 0.
-    pub(in crate::queues) message_bytes: AtomicUsize,
-    pub(in crate::queues) waiting_receives: WaitingReceives,
-    pub(in crate::queues) redrives: Redrives,
+    pub(crate) message_bytes: AtomicUsize,
+    pub(crate) waiting_receives: WaitingReceives,
+    pub(crate) redrives: Redrives,
     _memory: Charge,
 }
 
 /// Runs an operation, unless the state under this name is that of another queue.
-pub(in crate::queues) fn on_queue<T>(
+pub(crate) fn on_queue<T>(
     machine: &mut QueueMachine,
     (name, queue_id): (GroupName, u64),
     now: Now,
@@ -93,7 +93,7 @@ fn recreated() -> RequestError {
 impl Activity {
     /// Runs an operation on the state of this queue, and never on that of another with its name. Returns once the changes
     /// and everything before them are durable.
-    pub(in crate::queues) async fn apply<T: Send + 'static>(
+    pub(crate) async fn apply<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut QueueMachine, GroupName, Now) -> (Changes, T) + Send + 'static,
@@ -107,7 +107,7 @@ impl Activity {
 
     /// [`Self::apply`], but it returns before the changes are durable. No client may get the result, and the caller must be a
     /// task that ends with the coordinator, because a failed write discards the changes.
-    pub(in crate::queues) async fn apply_ahead<T: Send + 'static>(
+    pub(crate) async fn apply_ahead<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut QueueMachine, GroupName, Now) -> (Changes, T) + Send + 'static,
@@ -123,12 +123,12 @@ impl Activity {
         applied.map_err(|_| RequestError::not_ready("the coordinator moved"))?.ok_or_else(recreated)
     }
 
-    pub(in crate::queues) fn opening(&self, queue: &Definition) -> Opening {
+    pub(crate) fn opening(&self, queue: &Definition) -> Opening {
         Opening { queue_id: self.queue_id, fifo: queue.is_fifo(), revision: queue.revision }
     }
 
     /// Runs an operation on the queue, and returns once it and everything before it is durable.
-    pub(in crate::queues) async fn update<T: Send + 'static>(
+    pub(crate) async fn update<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Send + 'static,
@@ -142,7 +142,7 @@ impl Activity {
 
     /// [`Self::update`] for an operation whose events follow from the partitions and the time, so that they can be derived
     /// again. While the disks are full, they stay in the journal.
-    pub(in crate::queues) async fn observe<T: Send + 'static>(
+    pub(crate) async fn observe<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Send + 'static,
@@ -157,7 +157,7 @@ impl Activity {
     }
 
     /// [`Self::update`] for one partition. `None` if that is not open.
-    pub(in crate::queues) async fn update_partition<T: Send + 'static>(
+    pub(crate) async fn update_partition<T: Send + 'static>(
         &self,
         deadline: Deadline,
         id: PartitionId,
@@ -171,7 +171,7 @@ impl Activity {
 }
 
 /// The error of an operation that has to store the state of a queue.
-pub(in crate::queues) fn disk_full(name: &GroupName) -> RequestError {
+pub(crate) fn disk_full(name: &GroupName) -> RequestError {
     let why = format!("the bookies' disks are full, so the state of queue {name} cannot be stored");
     RequestError::new(ErrorCode::DiskFull, why)
 }
@@ -181,7 +181,7 @@ pub(super) type Activities = Mutex<BTreeMap<GroupName, Weak<Activity>>>;
 
 impl Machines {
     /// The activity of a queue that this broker coordinates. After an error nothing was done.
-    pub(in crate::queues) async fn activity(
+    pub(crate) async fn activity(
         &self,
         name: &GroupName,
         deadline: Deadline,
@@ -201,7 +201,7 @@ impl Machines {
     }
 
     /// The state topic, and its partition that holds a queue which this broker coordinates.
-    pub(in crate::queues) async fn state_log(
+    pub(crate) async fn state_log(
         &self,
         name: &GroupName,
         deadline: Deadline,
@@ -214,11 +214,7 @@ impl Machines {
         Ok((topic, log))
     }
 
-    pub(in crate::queues) fn activity_at(
-        &self,
-        handle: &Handle<QueueMachine>,
-        name: &GroupName,
-    ) -> Arc<Activity> {
+    pub(crate) fn activity_at(&self, handle: &Handle<QueueMachine>, name: &GroupName) -> Arc<Activity> {
         let stored =
             self.metadata.mirror().table().group(name).and_then(|g| g.config.settings.parse(keys::ID));
         self.activity_of(handle, name, stored.unwrap_or(0), Storage::Log)
@@ -258,11 +254,7 @@ impl Machines {
     }
 
     /// Runs a task of a queue until it ends or the coordinator stops.
-    pub(in crate::queues) fn spawn_for(
-        &self,
-        activity: &Activity,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) {
+    pub(crate) fn spawn_for(&self, activity: &Activity, task: impl Future<Output = ()> + Send + 'static) {
         let (handle, stopping, task) =
             (activity.handle.clone(), self.node.stopping().clone(), Box::pin(task));
         tokio::spawn(async move {
@@ -276,16 +268,13 @@ impl Machines {
     }
 
     /// The queue that `activity` belongs to, unless it was deleted since.
-    pub(in crate::queues) fn definition_for(&self, activity: &Activity) -> Result<Definition, RequestError> {
+    pub(crate) fn definition_for(&self, activity: &Activity) -> Result<Definition, RequestError> {
         let queue = self.catalog.definition(&activity.name)?;
         if queue.options.id == activity.queue_id { Ok(queue) } else { Err(unknown_queue(&activity.name)) }
     }
 
     /// The activity of a temporary queue that this broker holds.
-    pub(in crate::queues) fn temporary_activity(
-        &self,
-        name: &GroupName,
-    ) -> Result<Arc<Activity>, RequestError> {
+    pub(crate) fn temporary_activity(&self, name: &GroupName) -> Result<Arc<Activity>, RequestError> {
         let queue = self.catalog.temporary_definition(name).filter(|queue| queue.storage.hosted().is_some());
         let queue = queue.ok_or_else(|| unknown_queue(name))?;
         Ok(self.activity_of(&self.temporary, name, queue.options.id, queue.storage))

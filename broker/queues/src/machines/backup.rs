@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{
+    access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError,
+    metadata::name_of,
+};
 use tidemill_queue::{CONSUMERS, Record};
 use tidemill_types::{Epoch, GroupName, PartitionId, recovery::SavedQueueRecord};
 
@@ -9,10 +13,7 @@ use super::{
     Machines,
     machine::{Changes, QueueMachine, queue_time},
 };
-use crate::{
-    access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError,
-    metadata::name_of, queues::state_topic,
-};
+use crate::state_topic;
 
 /// A page ends with the queue that takes it above this size.
 const PAGE_BYTES: usize = 8 << 20;
@@ -20,11 +21,11 @@ const PAGE_BYTES: usize = 8 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Snapshots of whole queues, and the last of them unless no other follows.
-pub(crate) type QueuePage = (Vec<SavedQueueRecord>, Option<GroupName>);
+pub type QueuePage = (Vec<SavedQueueRecord>, Option<GroupName>);
 
 impl Machines {
     /// The queues after `after` in a partition of the state topic that this broker owns.
-    pub(crate) async fn export_queues(
+    pub async fn export_queues(
         &self,
         partition: PartitionId,
         after: Option<GroupName>,
@@ -44,7 +45,7 @@ impl Machines {
     }
 
     /// Stores a queue's restored state, if this broker coordinates it. Partitions that it has opened keep their state.
-    pub(crate) async fn store_restored_queue(&self, name: &GroupName) -> Result<(), RequestError> {
+    pub async fn store_restored_queue(&self, name: &GroupName) -> Result<(), RequestError> {
         const ACTION: &str = "restore the state of a queue";
         let ctx = RequestContext::system(Deadline::within(TIMEOUT));
         let topic = state_topic::get(&self.metadata, &ctx).await?;

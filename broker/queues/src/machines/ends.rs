@@ -21,10 +21,10 @@ struct End {
 }
 
 #[derive(Default)]
-pub(in crate::queues) struct KnownEnds(Mutex<BTreeMap<PartitionId, End>>);
+pub(crate) struct KnownEnds(Mutex<BTreeMap<PartitionId, End>>);
 
 impl KnownEnds {
-    pub(in crate::queues) fn note(&self, ends: impl Iterator<Item = (PartitionId, u64)>) {
+    pub(crate) fn note(&self, ends: impl Iterator<Item = (PartitionId, u64)>) {
         let mut known = self.0.lock();
         for (id, offset) in ends {
             let end = known.entry(id).or_insert(End { offset, missed: None, sweeps: 0 });
@@ -32,13 +32,13 @@ impl KnownEnds {
         }
     }
 
-    pub(in crate::queues) fn get(&self, id: PartitionId) -> Option<u64> {
+    pub(crate) fn get(&self, id: PartitionId) -> Option<u64> {
         self.0.lock().get(&id).map(|end| end.offset)
     }
 
     /// Forgets the deleted partitions that the coordinators have had time to notice. `is_paused` says whether one of them is not
     /// running now.
-    pub(in crate::queues) fn sweep(&self, exists: impl Fn(PartitionId) -> bool, is_paused: bool) {
+    pub(crate) fn sweep(&self, exists: impl Fn(PartitionId) -> bool, is_paused: bool) {
         let now = Instant::now();
         self.0.lock().retain(|id, end| {
             let is_present = exists(*id);

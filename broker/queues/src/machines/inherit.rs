@@ -7,7 +7,7 @@ use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, Record, Store};
 use tidemill_types::{GroupMode, GroupName};
 
-use crate::queues::catalog::definition::{is_queue, topic_names};
+use crate::catalog::definition::{is_queue, topic_names};
 
 /// What became of the state under a name.
 pub(super) enum Inherited {

@@ -8,6 +8,12 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_broker_base::{
+    coordinator::machine::{Pieces, StateMachine},
+    limits,
+    memory::{Pool, Share},
+    metadata::Metadata,
+};
 use tidemill_partition_log::StoredBatch;
 use tidemill_queue::{Admission, Now, Options, PartitionQueue, Record, Store, keys};
 use tidemill_record::Limits;
@@ -25,13 +31,7 @@ use super::{
     sessions::Sessions,
     visits::Visits,
 };
-use crate::{
-    coordinator::machine::{Pieces, StateMachine},
-    limits,
-    memory::{Pool, Share},
-    metadata::Metadata,
-    queues::catalog::Catalog,
-};
+use crate::catalog::Catalog;
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// A batch takes no further record once it has this many bytes.
@@ -42,21 +42,21 @@ fn memory_limits(pool: &Pool, own: tidemill_queue::Footprint) -> tidemill_queue:
     tidemill_queue::Footprint { index: pool.limit(own.index), deliveries: pool.limit(own.deliveries) }
 }
 
-pub(in crate::queues) fn queue_time(now: tidemill_group::Now) -> Now {
+pub(crate) fn queue_time(now: tidemill_group::Now) -> Now {
     Now { mono: now.mono, wall_ms: now.wall_ms, jump: now.jump }
 }
 
 /// What a queue's state keeps of its definition when it opens a partition.
 #[derive(Clone, Copy)]
-pub(in crate::queues) struct Opening {
-    pub(in crate::queues) queue_id: u64,
-    pub(in crate::queues) fifo: bool,
-    pub(in crate::queues) revision: u64,
+pub(crate) struct Opening {
+    pub(crate) queue_id: u64,
+    pub(crate) fifo: bool,
+    pub(crate) revision: u64,
 }
 
 /// The queues of one partition of the state topic, or the temporary queues of this broker.
 pub(crate) struct QueueMachine {
-    pub(in crate::queues) store: Store,
+    pub(crate) store: Store,
     metadata: Arc<Metadata>,
     catalog: Arc<Catalog>,
     pool: Pool,
@@ -82,7 +82,7 @@ pub(crate) struct QueueMachine {
 }
 
 impl QueueMachine {
-    pub(in crate::queues) fn new(machines: &Machines) -> Self {
+    pub(crate) fn new(machines: &Machines) -> Self {
         let share = Share::new(machines.pool.clone());
         Self {
             store: Store::default(),
@@ -105,16 +105,16 @@ impl QueueMachine {
         }
     }
 
-    pub(in crate::queues) fn for_temporary(machines: &Machines) -> Self {
+    pub(crate) fn for_temporary(machines: &Machines) -> Self {
         Self { is_temporary: true, ..Self::new(machines) }
     }
 
-    pub(in crate::queues) fn is_temporary(&self) -> bool {
+    pub(crate) fn is_temporary(&self) -> bool {
         self.is_temporary
     }
 
     /// Runs an operation that adds messages to a partition, within the memory that is left. `None` if that is not open.
-    pub(in crate::queues) fn with_memory<T>(
+    pub(crate) fn with_memory<T>(
         &mut self,
         name: &GroupName,
         id: PartitionId,
@@ -129,7 +129,7 @@ impl QueueMachine {
     }
 
     /// Opens a partition at an offset, unless it is open.
-    pub(in crate::queues) fn open(
+    pub(crate) fn open(
         &mut self,
         name: &GroupName,
         (id, start): (PartitionId, u64),
@@ -147,7 +147,7 @@ impl QueueMachine {
     }
 
     /// Forgets the messages of a partition, and opens it again at another start. Returns the records that store this.
-    pub(in crate::queues) fn reopen(
+    pub(crate) fn reopen(
         &mut self,
         name: &GroupName,
         (id, start): (PartitionId, u64),
@@ -171,18 +171,18 @@ impl QueueMachine {
         queue.set_paused(paused)
     }
 
-    pub(in crate::queues) fn is_mirrored(&self, id: PartitionId) -> bool {
+    pub(crate) fn is_mirrored(&self, id: PartitionId) -> bool {
         !self.is_temporary && self.catalog.is_mirrored(id.topic)
     }
 
     /// Whether a deletion is checking the queue's conditions, so that it must take no new consumer.
-    pub(in crate::queues) fn is_closing(&self, name: &GroupName) -> bool {
+    pub(crate) fn is_closing(&self, name: &GroupName) -> bool {
         let table = self.metadata.mirror().table();
         table.group(name).is_some_and(|queue| queue.config.settings.get(keys::CLOSING).is_some())
     }
 
     /// A revision of the metadata in which a broker has this session, unless the session has ended or is too new.
-    pub(in crate::queues) fn live_at(&mut self, session: SessionId, now: Now) -> Option<u64> {
+    pub(crate) fn live_at(&mut self, session: SessionId, now: Now) -> Option<u64> {
         if !self.sessions.live.contains(&session) {
             self.end_sessions(now);
         }

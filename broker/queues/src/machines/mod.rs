@@ -1,7 +1,7 @@
 //! Runs the pure state of queues on the partitions of the state topic, and on one coordinator without a log for temporary queues.
 
 pub(super) mod activity;
-pub(crate) mod backup;
+pub mod backup;
 mod ends;
 pub(super) mod feeds;
 mod inherit;
@@ -18,24 +18,24 @@ pub(super) mod withheld;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidemill_runtime::Opaque;
-
-use self::{activity::Activities, ends::KnownEnds, machine::QueueMachine, reports::Reports};
-use super::{base::Base, catalog::Catalog};
-use crate::{
+use tidemill_broker_base::{
     coordinator::{
         handle::{Coordinators, Handle},
         volatile::Volatile,
     },
-    groups::Groups,
     memory::Pool,
     metadata::Metadata,
     node::Node,
     ownership::Ownership,
 };
+use tidemill_broker_topics::groups::Groups;
+use tidemill_runtime::Opaque;
+
+use self::{activity::Activities, ends::KnownEnds, machine::QueueMachine, reports::Reports};
+use super::{base::Base, catalog::Catalog};
 
 /// The state machines of the queues that this broker coordinates.
-pub(crate) struct Machines {
+pub struct Machines {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,

@@ -7,12 +7,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::error::RequestError;
 use tidemill_queue::{Granted, Poll, Polled};
 use tidemill_types::{ErrorCode, SessionId};
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{activity::Activity, machine::QueueMachine};
-use crate::error::RequestError;
 
 /// The most messages in the response to a poll.
 const POLL_MESSAGES: usize = 2_048;
@@ -20,7 +20,7 @@ const POLL_MESSAGES: usize = 2_048;
 const MAX_IDLE: Duration = Duration::from_secs(1);
 
 /// The durable responses to a poll, and to those that follow it if the link accepts every lease.
-pub(in crate::queues) struct LinkWatch {
+pub(crate) struct LinkWatch {
     /// The poll that the next response is for.
     next: Poll,
     responses: mpsc::UnboundedReceiver<Polled>,
@@ -47,7 +47,7 @@ impl LinkWatch {
     }
 
     /// Waits for a response, and adds the leases of the later ones that are durable too.
-    pub(in crate::queues) async fn next(&mut self) -> Result<Polled, RequestError> {
+    pub(crate) async fn next(&mut self) -> Result<Polled, RequestError> {
         let moved = || RequestError::new(ErrorCode::NotReady, "the coordinator moved");
         let Polled::Leases(mut leases) = self.responses.recv().await.ok_or_else(moved)? else {
             self.is_complete = false;
@@ -68,15 +68,11 @@ impl LinkWatch {
 
 /// The watches of a queue's links between two polls, each with the time of the last response.
 #[derive(Default)]
-pub(in crate::queues) struct LinkWatches(Mutex<BTreeMap<SessionId, (LinkWatch, Instant)>>);
+pub(crate) struct LinkWatches(Mutex<BTreeMap<SessionId, (LinkWatch, Instant)>>);
 
 impl LinkWatches {
     /// The watch that has expected this poll, or else a new one (K5).
-    pub(in crate::queues) fn take(
-        &self,
-        activity: &Activity,
-        poll: &Poll,
-    ) -> Result<LinkWatch, RequestError> {
+    pub(crate) fn take(&self, activity: &Activity, poll: &Poll) -> Result<LinkWatch, RequestError> {
         let kept = self.0.lock().remove(&poll.session());
         match kept {
             Some((watch, since)) if since.elapsed() < MAX_IDLE && watch.next.has_position_of(poll) => {
@@ -87,7 +83,7 @@ impl LinkWatches {
     }
 
     /// Keeps a watch for the poll that follows `leases`, which must be all of its last response.
-    pub(in crate::queues) fn keep(&self, mut watch: LinkWatch, leases: &[Granted]) {
+    pub(crate) fn keep(&self, mut watch: LinkWatch, leases: &[Granted]) {
         let mut watches = self.0.lock();
         watches.retain(|_, (_, since)| since.elapsed() < MAX_IDLE);
         if watch.is_complete {

@@ -21,17 +21,17 @@ struct Progress {
 /// The running redrives of one queue. Report a mark or a move inside the operation that changes the queue's state, so that
 /// both agree.
 #[derive(Clone, Default)]
-pub(in crate::queues) struct Redrives(Arc<Mutex<Vec<Weak<Mutex<Progress>>>>>);
+pub(crate) struct Redrives(Arc<Mutex<Vec<Weak<Mutex<Progress>>>>>);
 
 /// One redrive. It is forgotten when its last clone is dropped.
 #[derive(Clone)]
-pub(in crate::queues) struct RunningRedrive {
+pub(crate) struct RunningRedrive {
     all: Redrives,
     progress: Arc<Mutex<Progress>>,
 }
 
 impl Redrives {
-    pub(in crate::queues) fn begin(&self) -> RunningRedrive {
+    pub(crate) fn begin(&self) -> RunningRedrive {
         let (progress, mut all) = (Arc::default(), self.0.lock());
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&progress));
@@ -39,7 +39,7 @@ impl Redrives {
     }
 
     /// Credits a message to the redrive that marked it last, if that is still running.
-    pub(in crate::queues) fn note_moved(&self, message: Message) {
+    pub(crate) fn note_moved(&self, message: Message) {
         for progress in self.0.lock().iter().filter_map(Weak::upgrade) {
             let mut progress = progress.lock();
             if progress.marked.remove(&message) {
@@ -50,7 +50,7 @@ impl Redrives {
 }
 
 impl RunningRedrive {
-    pub(in crate::queues) fn note_marked(&self, message: Message) {
+    pub(crate) fn note_marked(&self, message: Message) {
         // The message may have returned to the queue from another redrive, whose destination refused it.
         for other in self.all.0.lock().iter().filter_map(Weak::upgrade) {
             other.lock().marked.remove(&message);
@@ -58,11 +58,11 @@ impl RunningRedrive {
         self.progress.lock().marked.insert(message);
     }
 
-    pub(in crate::queues) fn has_moved(&self, message: Message) -> bool {
+    pub(crate) fn has_moved(&self, message: Message) -> bool {
         self.progress.lock().moved.contains(&message)
     }
 
-    pub(in crate::queues) fn count_moved(&self) -> u64 {
+    pub(crate) fn count_moved(&self) -> u64 {
         self.progress.lock().moved.len() as u64
     }
 }

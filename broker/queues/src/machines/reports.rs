@@ -14,7 +14,7 @@ const RESTRICTED_FOR: Duration = Duration::from_secs(3);
 
 /// What a state machine has found that it cannot deal with itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::queues) enum Report {
+pub(crate) enum Report {
     /// The queue has messages to move.
     MovesDue,
     /// The queue is to be deleted.
@@ -46,7 +46,7 @@ impl Worklist {
 
 /// The reports of all state machines on this broker, until the parts that act on them take them.
 #[derive(Default)]
-pub(in crate::queues) struct Reports {
+pub(crate) struct Reports {
     moves_due: Worklist,
     abandoned: Worklist,
     changed: Mutex<BTreeSet<GroupName>>,
@@ -55,7 +55,7 @@ pub(in crate::queues) struct Reports {
 }
 
 impl Reports {
-    pub(in crate::queues) fn add(&self, name: &GroupName, report: Report) {
+    pub(crate) fn add(&self, name: &GroupName, report: Report) {
         match report {
             Report::MovesDue => self.moves_due.add(name),
             Report::Abandoned => self.abandoned.add(name),
@@ -69,24 +69,24 @@ impl Reports {
     }
 
     /// Waits for queues that have messages to move.
-    pub(in crate::queues) async fn take_moves_due(&self) -> BTreeSet<GroupName> {
+    pub(crate) async fn take_moves_due(&self) -> BTreeSet<GroupName> {
         self.moves_due.take().await
     }
 
     /// Waits for queues that are to be deleted.
-    pub(in crate::queues) async fn take_abandoned(&self) -> BTreeSet<GroupName> {
+    pub(crate) async fn take_abandoned(&self) -> BTreeSet<GroupName> {
         self.abandoned.take().await
     }
 
-    pub(in crate::queues) fn take_changed(&self) -> BTreeSet<GroupName> {
+    pub(crate) fn take_changed(&self) -> BTreeSet<GroupName> {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    pub(in crate::queues) fn is_restricted(&self, name: &GroupName) -> bool {
+    pub(crate) fn is_restricted(&self, name: &GroupName) -> bool {
         self.restricted.lock().contains_key(name)
     }
 
-    pub(in crate::queues) fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         let now = Instant::now();
         self.restricted.lock().retain(|_, seen| now < *seen + RESTRICTED_FOR);
     }

@@ -9,7 +9,7 @@ use tidemill_types::{MemberRole, SessionId};
 #[derive(Default)]
 pub(super) struct Sessions {
     pub(super) live: BTreeSet<SessionId>,
-    pub(in crate::queues) revision: u64,
+    pub(crate) revision: u64,
     /// Whether every link of its queues has been compared with them.
     pub(super) are_applied: bool,
 }

@@ -6,7 +6,7 @@ use tidemill_queue::{Now, Store};
 use tidemill_runtime::TimerQueue;
 use tidemill_types::GroupName;
 
-use crate::queues::bounds::millis;
+use crate::bounds::millis;
 
 /// An idle coordinator ticks this often.
 const IDLE_TICK: Duration = Duration::from_secs(1);

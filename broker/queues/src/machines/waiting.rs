@@ -9,23 +9,23 @@ use tidemill_queue::{Options, Queue};
 
 /// The sum for one queue. Clones share it.
 #[derive(Clone, Default)]
-pub(in crate::queues) struct WaitingReceives(Arc<AtomicU64>);
+pub(crate) struct WaitingReceives(Arc<AtomicU64>);
 
 /// One receive's part, until it is dropped.
-pub(in crate::queues) struct Waiting<'a>(&'a WaitingReceives, u64);
+pub(crate) struct Waiting<'a>(&'a WaitingReceives, u64);
 
 impl WaitingReceives {
-    pub(in crate::queues) fn add(&self, max_messages: u64) -> Waiting<'_> {
+    pub(crate) fn add(&self, max_messages: u64) -> Waiting<'_> {
         self.0.fetch_add(max_messages, Ordering::Relaxed);
         Waiting(self, max_messages)
     }
 
-    pub(in crate::queues) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.load(Ordering::Relaxed) == 0
     }
 
     /// Passes the sum to the queue's state, if it has a length limit.
-    pub(in crate::queues) fn report(&self, queue: &mut Queue, options: &Options) {
+    pub(crate) fn report(&self, queue: &mut Queue, options: &Options) {
         if options.has_length_limit() {
             queue.set_waiting_receives(self.0.load(Ordering::Relaxed), options);
         }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Mover;
-use crate::queues::state_topic;
+use crate::state_topic;
 
 /// Runs until it is dropped.
-pub(in crate::queues) async fn start_movers(mover: &Arc<Mover>) {
+pub(crate) async fn start_movers(mover: &Arc<Mover>) {
     loop {
         let mut due = mover.machines.reports().take_moves_due().await;
         due.retain(|name| {

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{error::RequestError, full::Full, metadata::Topic};
 use tidemill_types::{ErrorCode, PartitionId};
-
-use crate::{error::RequestError, full::Full, metadata::Topic};
 
 /// Whether an error lasts until somebody frees space or changes the configuration.
 pub(super) fn is_refusal(error: &RequestError) -> bool {

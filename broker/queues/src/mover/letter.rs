@@ -1,18 +1,18 @@
 //! Turns a message that a queue has given up into the dead letter for its exchange.
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    api::{Header, Record},
+    limits::MAX_ROUTING_KEYS,
+};
 use tidemill_queue::Options;
 use tidemill_record::Record as Stored;
 use tidemill_routing::{BCC_HEADER, CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER};
 use tidemill_types::exchange::MAX_KEY_LEN;
 
 use crate::{
-    api::{Header, Record},
-    limits::MAX_ROUTING_KEYS,
-    queues::{
-        headers::{self, header},
-        original::{self, FIRST_KEY},
-    },
+    headers::{self, header},
+    original::{self, FIRST_KEY},
 };
 
 /// A dead letter before it is routed.

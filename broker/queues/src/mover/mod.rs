@@ -15,12 +15,14 @@ pub(super) mod wait;
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{metadata::Metadata, node::Node};
+use tidemill_broker_topics::{admin::Admin, produce::Writes};
+
 use self::{producers::IdleProducers, stuck::StuckMoves};
 use super::{base::Base, bodies::Bodies, catalog::Catalog, machines::Machines, sends::Sends};
-use crate::{admin::Admin, metadata::Metadata, node::Node, produce::Writes};
 
 /// Moves dead letters and redriven messages out of the queues that this broker coordinates.
-pub(crate) struct Mover {
+pub struct Mover {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     writes: Arc<Writes>,

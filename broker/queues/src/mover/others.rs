@@ -6,20 +6,16 @@ use std::{
 };
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{api::Record, error::RequestError, full::Full};
 use tidemill_queue::CopyTarget;
 use tidemill_record::HEADER_BYTES;
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::partition::PartitionMover;
 use crate::{
-    api::Record,
-    error::RequestError,
-    full::Full,
-    queues::{
-        records::{encode, encoded_size},
-        sends::copies::Sink,
-        step::step_context,
-    },
+    records::{encode, encoded_size},
+    sends::copies::Sink,
+    step::step_context,
 };
 
 /// Destinations that are written to at once.

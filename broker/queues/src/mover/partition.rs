@@ -8,6 +8,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError, metadata::Topic};
 use tidemill_queue::{Pending, Reason};
 use tidemill_record::{HEADER_BYTES, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
@@ -17,17 +18,11 @@ use super::{
     failures::{Failures, is_about_a_message, is_refusal},
 };
 use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    metadata::Topic,
-    queues::{
-        catalog::definition::Definition,
-        headers::{self, Origin},
-        machines::activity::Activity,
-        records::{encoded_size, size},
-        step::step_context,
-    },
+    catalog::definition::Definition,
+    headers::{self, Origin},
+    machines::activity::Activity,
+    records::{encoded_size, size},
+    step::step_context,
 };
 
 /// The most messages in one move.

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_queue::{Moving, Store};
 use tidemill_types::{GroupName, PartitionId, gate::Permit};
 
 use super::{Mover, wait::move_deadline};
-use crate::{access::RequestContext, error::RequestError, queues::machines::activity::Activity};
+use crate::machines::activity::Activity;
 
 /// The messages that the first step of a purge has left.
-pub(in crate::queues) type Left = Arc<[(PartitionId, Moving)]>;
+pub(crate) type Left = Arc<[(PartitionId, Moving)]>;
 
 fn count(store: &Store, name: &GroupName, left: &Left) -> u64 {
     left.iter().filter_map(|(id, moving)| Some(store.partition(name, *id)?.count_left(moving))).sum()
@@ -17,7 +18,7 @@ fn count(store: &Store, name: &GroupName, left: &Left) -> u64 {
 
 impl Mover {
     /// Waits a few seconds for these messages to move, and returns how many have not.
-    pub(in crate::queues) async fn wait_for_left(
+    pub(crate) async fn wait_for_left(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -35,7 +36,7 @@ impl Mover {
     }
 
     /// Removes these messages, and returns their number.
-    pub(in crate::queues) async fn purge_left(
+    pub(crate) async fn purge_left(
         &self,
         ctx: &RequestContext,
         activity: &Activity,

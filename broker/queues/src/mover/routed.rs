@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError};
 use tidemill_queue::{Copied, Pending, Reason};
 use tidemill_record::{HEADER_BYTES, Record as Stored};
 use tidemill_routing::{Deaths, Envelope};
@@ -22,18 +23,13 @@ use super::{
     partition::{MAX_READ_BYTES, PartitionMover, Plan},
 };
 use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    queues::{
-        catalog::definition::dead_letter_queue,
-        records::{encoded_size, size},
-        sends::{
-            copies::{Sink, Target, Writer},
-            routes::Missed,
-        },
-        step::step_context,
+    catalog::definition::dead_letter_queue,
+    records::{encoded_size, size},
+    sends::{
+        copies::{Sink, Target, Writer},
+        routes::Missed,
     },
+    step::step_context,
 };
 
 /// The destinations that one round has looked up. `None` is one that does not exist.

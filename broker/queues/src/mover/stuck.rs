@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::GroupName;
 use tokio::time::Instant;
 
 use super::Mover;
-use crate::error::RequestError;
 
 /// A blocked mover tries again within 10 seconds. Without an attempt, the messages are gone or the coordinator has moved.
 const VALIDITY: Duration = Duration::from_secs(25);
@@ -37,7 +37,7 @@ impl StuckMoves {
 
 impl Mover {
     /// The queues on this broker that have dead letters which cannot move, each with the error.
-    pub(crate) fn stuck_dead_letters(&self) -> Vec<(GroupName, RequestError)> {
+    pub fn stuck_dead_letters(&self) -> Vec<(GroupName, RequestError)> {
         let mut all = self.stuck_moves.current();
         all.retain(|(name, id, _)| self.catalog.definition(name).is_ok_and(|queue| queue.options.id == *id));
         all.into_iter().map(|(name, _, error)| (name, error)).collect()

@@ -5,11 +5,10 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::deadline::Deadline;
+
 use super::{Mover, failures::Failures, partition::PartitionMover};
-use crate::{
-    deadline::Deadline,
-    queues::{catalog::definition::Definition, machines::activity::Activity},
-};
+use crate::{catalog::definition::Definition, machines::activity::Activity};
 
 /// The pause after an error that a retry can cure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -27,7 +26,7 @@ struct Pass {
 
 impl Mover {
     /// Moves the marked messages of a queue, unless a task is doing that already.
-    pub(in crate::queues) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
+    pub(crate) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
         let Ok(turn) = activity.mover.clone().try_lock_owned() else { return };
         activity.moves_blocked.send_replace(false);
         let (mover, running) = (self.clone(), activity.clone());

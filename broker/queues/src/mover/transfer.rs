@@ -4,18 +4,13 @@
 //! sends the same batch until the target has it, and only then removes the messages. A move that fails ends as not written, so
 //! that its messages can be sent elsewhere or deleted. If the batch may still be on its way, the target closes the producer first.
 
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError, routing::leaves_doubt};
+use tidemill_broker_topics::produce::MoveTerms;
 use tidemill_queue::{Move, Pending, Reason};
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::{partition::PartitionMover, producers::Producer};
-use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    produce::MoveTerms,
-    queues::{records::encode, step::step_context},
-    routing::leaves_doubt,
-};
+use crate::{records::encode, step::step_context};
 
 impl PartitionMover<'_> {
     /// A dead letter blocks its key in a FIFO queue.

@@ -3,16 +3,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
 use tidemill_queue::{Now, Store};
 use tidemill_types::GroupName;
 
 use super::Mover;
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    queues::{calls::dead_letters::TIMEOUT, machines::activity::Activity},
-};
+use crate::{calls::dead_letters::TIMEOUT, machines::activity::Activity};
 
 /// No request waits behind more messages than this, as after a mass expiry.
 const MAX_WAITING: u64 = 1_000;
@@ -31,13 +27,13 @@ fn has_current_move(store: &Store, name: &GroupName) -> bool {
 
 /// The moves of a queue at one moment.
 #[derive(Clone, Copy, Default)]
-pub(in crate::queues) struct Moves {
+pub(crate) struct Moves {
     waiting: u64,
     done: u64,
 }
 
 impl Moves {
-    pub(in crate::queues) fn of(store: &Store, name: &GroupName) -> Self {
+    pub(crate) fn of(store: &Store, name: &GroupName) -> Self {
         let partitions = store.queue(name).into_iter().flat_map(|queue| queue.partitions.values());
         partitions.map(|partition| partition.move_counts()).fold(Self::default(), |sum, (waiting, done)| {
             Self { waiting: sum.waiting + waiting, done: sum.done + done }
@@ -45,7 +41,7 @@ impl Moves {
     }
 
     /// These moves if they include some that `before` did not, and otherwise none.
-    pub(in crate::queues) fn if_more_than(self, before: Self) -> Self {
+    pub(crate) fn if_more_than(self, before: Self) -> Self {
         if self.waiting > before.waiting { self } else { Self::default() }
     }
 }
@@ -53,7 +49,7 @@ impl Moves {
 impl Mover {
     /// [`Activity::update`] for an operation that removes messages. Those of a current move may still reach their target, so it
     /// runs between two moves, unless one does not end in time.
-    pub(in crate::queues) async fn update_between_moves<T: Send + 'static>(
+    pub(crate) async fn update_between_moves<T: Send + 'static>(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -80,7 +76,7 @@ impl Mover {
     }
 
     /// Waits briefly until `moves` are done, unless their target is missing or refuses them.
-    pub(in crate::queues) async fn finish_moves(
+    pub(crate) async fn finish_moves(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,

@@ -6,17 +6,13 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{access::RequestContext, api::OutgoingMessage, error::RequestError};
 use tidemill_queue::Admission;
 use tidemill_types::{GroupName, Subcode, TopicId};
 use tokio::time::Instant;
 
 use super::Sends;
-use crate::{
-    access::RequestContext,
-    api::OutgoingMessage,
-    error::RequestError,
-    queues::{bounds::millis, calls::requests::Admit, catalog::definition::Definition, state_topic},
-};
+use crate::{bounds::millis, calls::requests::Admit, catalog::definition::Definition, state_topic};
 
 /// How long a sender relies on a response that admits its messages.
 const VALIDITY: Duration = Duration::from_millis(200);

@@ -8,7 +8,7 @@ use tidemill_types::{Epoch, GroupName, PartitionId, Revision};
 use tokio::{task::JoinSet, time::Instant};
 
 use super::Sends;
-use crate::queues::state_topic;
+use crate::state_topic;
 
 /// The shortest time between two notices about one partition, and between two searches for partitions that queues read.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ struct Followed<'a> {
 }
 
 /// Runs until it is dropped.
-pub(in crate::queues) fn run(sends: &Arc<Sends>) -> BoxFuture<'_, ()> {
+pub(crate) fn run(sends: &Arc<Sends>) -> BoxFuture<'_, ()> {
     let mut followed = Followed {
         sends,
         logs: BTreeSet::new(),

@@ -2,16 +2,13 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    access::RequestContext, api::OutgoingMessage, error::RequestError, metadata::Topic,
+};
 use tidemill_queue::Filter;
 
 use super::Sends;
-use crate::{
-    access::RequestContext,
-    api::OutgoingMessage,
-    error::RequestError,
-    metadata::Topic,
-    queues::{bounds::millis, catalog::definition::Definition},
-};
+use crate::{bounds::millis, catalog::definition::Definition};
 
 /// Refuses a message that would expire, or be deleted by retention, before its delay ends.
 pub(super) fn check_timing(

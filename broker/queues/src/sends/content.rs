@@ -3,6 +3,10 @@
 //! The partition's owner compares them. In a queue's own topic, it does not store a duplicate. Any other topic has readers that
 //! need every record, so it stores the duplicate with a mark that makes only that queue skip it.
 
+use tidemill_broker_base::{
+    api::{Header, Record},
+    metadata::Topic,
+};
 use tidemill_queue::Options;
 use tidemill_record::Provenance;
 
@@ -11,11 +15,7 @@ use super::{
     once::id_of,
     send::{queue_digest, queue_key},
 };
-use crate::{
-    api::{Header, Record},
-    metadata::Topic,
-    queues::headers::{self, DUPLICATE_FOR},
-};
+use crate::headers::{self, DUPLICATE_FOR};
 
 struct ContentQueue {
     options: Options,

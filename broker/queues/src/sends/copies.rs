@@ -3,6 +3,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Header, OutgoingMessage, Record},
+    error::RequestError,
+    limits,
+    metadata::{Topic, is_read_only},
+};
+use tidemill_broker_topics::produce::LengthCheck;
 use tidemill_queue::{MAX_DELAY_MS, keys};
 use tidemill_record::HEADER_BYTES;
 use tidemill_routing::{Route, is_subscription, shares_subscriptions};
@@ -10,25 +18,17 @@ use tidemill_types::{ErrorCode, GroupName, exchange::Destination};
 
 use super::{Sends, checks::marks_messages, send::max_message_bytes};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Header, OutgoingMessage, Record},
-    error::RequestError,
-    limits,
-    metadata::{Topic, is_read_only},
-    produce::LengthCheck,
-    queues::{
-        calls::requests::StoreRecord,
-        catalog::{
-            definition::Definition,
-            grants::{authorize_sender, check_visible},
-        },
-        headers::{self, header},
-        records::encoded_size,
+    calls::requests::StoreRecord,
+    catalog::{
+        definition::Definition,
+        grants::{authorize_sender, check_visible},
     },
+    headers::{self, header},
+    records::encoded_size,
 };
 
 /// Where one copy of a message goes.
-pub(crate) enum Target {
+pub enum Target {
     /// A binding leads to the queue or topic with this ID. A later one with its name gets the copy only through a
     /// subscription. The list has the other destinations with the same topic, which share the copy.
     Bound(Route, u64, Vec<(Route, u64)>),
@@ -42,14 +42,16 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    pub(crate) fn destination(&self) -> &Destination {
+    /// Where the copy goes.
+    pub fn destination(&self) -> &Destination {
         match self {
             Self::Bound(route, ..) | Self::Fallback(route) => &route.binding.destination,
             Self::Named(destination) | Self::Stopped(destination, ..) => destination,
         }
     }
 
-    pub(crate) fn route(&self) -> Option<&Route> {
+    /// The route that the copy follows, unless its destination was named or its route is stopped.
+    pub fn route(&self) -> Option<&Route> {
         match self {
             Self::Bound(route, ..) | Self::Fallback(route) => Some(route),
             Self::Named(_) | Self::Stopped(..) => None,
@@ -57,7 +59,7 @@ impl Target {
     }
 
     /// The routes that lead to this copy, beginning with that of its own destination.
-    pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
+    pub fn routes(&self) -> impl Iterator<Item = &Route> {
         let (own, others) = match self {
             Self::Bound(route, _, others) => (Some(route), others.as_slice()),
             Self::Stopped(_, _, route) => (route.as_ref(), [].as_slice()),
@@ -67,18 +69,18 @@ impl Target {
     }
 
     /// Why it is stopped, if it is. After a retryable error, the users must be read again to be sure.
-    pub(crate) fn stop(&self) -> Option<&RequestError> {
+    pub fn stop(&self) -> Option<&RequestError> {
         if let Self::Stopped(_, why, _) = self { Some(why) } else { None }
     }
 
     /// Whether all destinations that share this copy may miss it if they refuse it.
-    pub(crate) fn is_optional(&self) -> bool {
+    pub fn is_optional(&self) -> bool {
         let Self::Bound(route, _, others) = self else { return matches!(self, Self::Fallback(_)) };
         route.is_optional && others.iter().all(|(other, _)| other.is_optional)
     }
 
     /// The number of destinations that get this copy.
-    pub(crate) fn destinations(&self) -> usize {
+    pub fn destinations(&self) -> usize {
         match self {
             Self::Bound(_, _, others) => 1 + others.len(),
             Self::Named(_) | Self::Stopped(..) | Self::Fallback(_) => 1,
@@ -86,14 +88,14 @@ impl Target {
     }
 
     /// The target for the others that share this copy, once its own destination is gone.
-    pub(crate) fn into_substitute(self) -> Option<Self> {
+    pub fn into_substitute(self) -> Option<Self> {
         let Self::Bound(_, _, mut others) = self else { return None };
         let (route, id) = others.pop()?;
         Some(Self::Bound(route, id, others))
     }
 
     /// One target for each of these names that a queue can have.
-    pub(crate) fn named<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Self> {
+    pub fn named<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Self> {
         let names: BTreeSet<GroupName> = names.filter_map(|name| GroupName::new(name).ok()).collect();
         names.into_iter().map(|name| Self::Named(Destination::Queue(name))).collect()
     }
@@ -101,7 +103,7 @@ impl Target {
 
 /// Who has a copy stored.
 #[derive(Clone, Copy)]
-pub(crate) enum Writer<'a> {
+pub enum Writer<'a> {
     /// A client that names the queue, and needs the grants of a send.
     Sender(&'a RequestContext),
     /// A binding, whose owner has the grants.
@@ -111,15 +113,15 @@ pub(crate) enum Writer<'a> {
 }
 
 /// A queue or topic as of one moment.
-pub(crate) struct Sink {
+pub struct Sink {
     /// That of a temporary queue is a stand-in.
-    pub(in crate::queues) topic: Topic,
-    pub(in crate::queues) queue: Option<Definition>,
+    pub(crate) topic: Topic,
+    pub(crate) queue: Option<Definition>,
 }
 
 impl Sink {
     /// Whether this is the queue or topic that the message was routed to.
-    pub(crate) fn takes(&self, target: &Target) -> bool {
+    pub fn takes(&self, target: &Target) -> bool {
         match target {
             // A stream has taken the name of a deleted queue.
             Target::Bound(..)
@@ -149,7 +151,7 @@ impl Sink {
     }
 
     /// The largest new message, as a batch of its own.
-    pub(crate) fn max_new_bytes(&self) -> usize {
+    pub fn max_new_bytes(&self) -> usize {
         if self.queue.is_some() { max_message_bytes(&self.topic) } else { self.topic.max_batch }
     }
 
@@ -224,7 +226,7 @@ impl Sends {
     }
 
     /// A queue or topic, even if it was created through another broker a moment ago. `None` if it does not exist.
-    pub(crate) async fn find_sink(
+    pub async fn find_sink(
         &self,
         ctx: &RequestContext,
         destination: &Destination,
@@ -237,7 +239,7 @@ impl Sends {
     }
 
     /// Whether everything that was written to `sink` has been deleted with it. `false` if the quorum cannot be asked.
-    pub(crate) async fn has_ended(&self, ctx: &RequestContext, sink: &Sink) -> bool {
+    pub async fn has_ended(&self, ctx: &RequestContext, sink: &Sink) -> bool {
         if let Err(error) = Box::pin(self.metadata.refresh_metadata(ctx)).await {
             tracing::debug!(topic = %sink.topic.name, %error, "cannot check whether a destination still exists");
             return false;
@@ -246,7 +248,7 @@ impl Sends {
     }
 
     /// Checks the grants for publishing to a queue by name, as far as this broker knows the queue.
-    pub(crate) fn authorize_named(&self, ctx: &RequestContext, name: &GroupName) -> Result<(), RequestError> {
+    pub fn authorize_named(&self, ctx: &RequestContext, name: &GroupName) -> Result<(), RequestError> {
         ctx.require_queue(Permission::Write, name.as_str())?;
         if !ctx.principal.is_user() {
             return Ok(());
@@ -260,7 +262,7 @@ impl Sends {
 
     /// Checks that the caller may change the bindings to a queue. With `adds`, the queue must exist, and is prepared for a
     /// new binding. It then returns the topic that the caller was authorized for, which the quorum must find unchanged.
-    pub(crate) async fn admit_binding(
+    pub async fn admit_binding(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -291,7 +293,7 @@ impl Sends {
 
     /// Adds what only this copy has to its record, and checks that the sink can store and deliver it. `hidden_keys` is the header
     /// with the routing keys that only a dead letter may use.
-    pub(crate) fn complete_copy(
+    pub fn complete_copy(
         &self,
         (sink, target): (&Sink, &Target),
         writer: Writer<'_>,

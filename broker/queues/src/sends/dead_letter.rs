@@ -6,6 +6,19 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Patience, Permission, Quota, RequestContext, Resource, authorize},
+    api::{DeadLetterRequest, Record},
+    audit::Change,
+    deadline::Deadline,
+    error::{RequestError, quoted},
+    memory::Charge,
+    metadata::Topic,
+    metrics::usage::content_bytes,
+    names::group_name,
+    routing::{Scoped, with_retry_deadline},
+};
+use tidemill_broker_topics::{fetch::original_of, messages::DeadLetterWriter, produce::LengthCheck};
 use tidemill_queue::{Pending, Reason};
 use tidemill_record::{HEADER_BYTES, partition_for_key};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
@@ -13,24 +26,9 @@ use tokio::time::Instant;
 
 use super::Sends;
 use crate::{
-    access::{Patience, Permission, Quota, RequestContext, Resource, authorize},
-    api::{DeadLetterRequest, Record},
-    audit::Change,
-    deadline::Deadline,
-    error::{RequestError, quoted},
-    fetch::original_of,
-    memory::Charge,
-    messages::DeadLetterWriter,
-    metadata::Topic,
-    metrics::usage::content_bytes,
-    names::group_name,
-    produce::LengthCheck,
-    queues::{
-        calls::requests::CountDeadLetter,
-        headers::{self, MAX_ERROR_BYTES, Origin},
-        records::{encode, encoded_size, unsigned},
-    },
-    routing::{Scoped, with_retry_deadline},
+    calls::requests::CountDeadLetter,
+    headers::{self, MAX_ERROR_BYTES, Origin},
+    records::{encode, encoded_size, unsigned},
 };
 
 /// How long the response waits for the group's coordinator to count a dead letter.
@@ -51,7 +49,7 @@ impl Sends {
     ///
     /// # Errors
     /// The request is invalid, the record cannot be read, `QUOTA_EXCEEDED`, or as
-    /// [`Messages::publish`](crate::Messages::publish).
+    /// [`Messages::publish`](tidemill_broker_topics::messages::Messages::publish).
     pub fn publish_dead_letter<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -4,6 +4,15 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::Record,
+    error::RequestError,
+    limits,
+    memory::{Charge, Pool, Share},
+    metadata::{Topic, growths::outdated},
+};
+use tidemill_broker_topics::messages::submission::header_refs;
 use tidemill_fifo::{Lanes, Place};
 use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
@@ -18,18 +27,9 @@ use super::{
     window::{Window, parse_key},
 };
 use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    limits,
-    memory::{Charge, Pool, Share},
-    messages::submission::header_refs,
-    metadata::{Topic, growths::outdated},
-    queues::{
-        calls::wire::Origin,
-        headers,
-        records::{encoded_size, unsigned},
-    },
+    calls::wire::Origin,
+    headers,
+    records::{encoded_size, unsigned},
 };
 
 /// Requests that may wait for one partition.
@@ -85,7 +85,7 @@ impl Appenders {
 
 impl Sends {
     /// Appends the records whose deduplication key, their last header, is new within `window_ms`.
-    pub(in crate::queues) async fn append_new(
+    pub(crate) async fn append_new(
         self: &Arc<Self>,
         ctx: &RequestContext,
         id: PartitionId,
@@ -104,7 +104,7 @@ impl Sends {
     }
 
     /// The offset of each key that was appended within `window_ms`.
-    pub(in crate::queues) async fn find_in_window(
+    pub(crate) async fn find_in_window(
         self: &Arc<Self>,
         ctx: &RequestContext,
         id: PartitionId,

@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext, deadline::Deadline, error::RequestError, full::refusing_queue,
+    names::without_secret,
+};
 use tidemill_types::GroupName;
 use tokio::time::Instant;
 
 use super::Sends;
-use crate::{
-    access::RequestContext, deadline::Deadline, error::RequestError, full::refusing_queue,
-    names::without_secret, queues::calls::requests::CountRefused,
-};
+use crate::calls::requests::CountRefused;
 
 /// A queue is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -39,7 +40,7 @@ impl DropLog {
 impl Sends {
     /// Reports messages for `queue`, or for a topic, that were dropped because of `error`. If a length limit refused them, they
     /// count for the queue that has the limit.
-    pub(crate) fn report_dropped<'a>(
+    pub fn report_dropped<'a>(
         &'a self,
         queue: Option<&'a GroupName>,
         messages: u64,

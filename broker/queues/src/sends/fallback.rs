@@ -6,6 +6,11 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{RequestContext, Resource, may_describe},
+    api::exchanges::REDRIVE_POLICY,
+    error::RequestError,
+};
 use tidemill_routing::Route;
 use tidemill_types::{
     ErrorCode, GroupName,
@@ -13,12 +18,7 @@ use tidemill_types::{
 };
 
 use super::{Sends, copies::Target};
-use crate::{
-    access::{RequestContext, Resource, may_describe},
-    api::exchanges::REDRIVE_POLICY,
-    error::RequestError,
-    queues::catalog::route::OwnedRoute,
-};
+use crate::catalog::route::OwnedRoute;
 
 /// The queue in a policy such as `{"deadLetterTargetArn":"arn:aws:sqs:REGION:ACCOUNT:QUEUE"}`.
 fn queue_in(policy: &str) -> Option<GroupName> {
@@ -39,7 +39,7 @@ fn redirected(binding: &Binding) -> Option<Binding> {
 
 impl Target {
     /// Where the copy goes if the destination of `route` does not get it.
-    pub(crate) fn fallback_of(route: &Route) -> Option<Self> {
+    pub fn fallback_of(route: &Route) -> Option<Self> {
         let binding = Arc::new(redirected(&route.binding)?);
         Some(Self::Fallback(Route { binding, delay_ms: 0, is_optional: true }))
     }

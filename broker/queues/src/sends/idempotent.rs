@@ -1,28 +1,30 @@
 //! Publishing through a topic's deduplication window: with an idempotency key, or for a queue that deduplicates by content.
 
 use futures::future::BoxFuture;
-use tidemill_record::Provenance;
-use tokio::time::Instant;
-
-use super::{Sends, repeats::Repeat, send::Placed};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Published, Record, RequestSequence},
     error::RequestError,
     limits,
-    messages::publish::{self, ContentWriter},
     names::user_topic_name,
-    produce::trace,
-    queues::{bounds::check_id, calls::wire::LastField, records::signed},
 };
+use tidemill_broker_topics::{
+    messages::publish::{self, ContentWriter},
+    produce::trace,
+};
+use tidemill_record::Provenance;
+use tokio::time::Instant;
+
+use super::{Sends, repeats::Repeat, send::Placed};
+use crate::{bounds::check_id, calls::wire::LastField, records::signed};
 
 impl Sends {
-    /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` and records within
+    /// [`Messages::publish`](tidemill_broker_topics::messages::Messages::publish), except that repeating the request with the same `key` and records within
     /// the topic's deduplication window, or else the implicit one, writes nothing twice and returns the original offsets. With
     /// `partition`, all records go there.
     ///
     /// # Errors
-    /// As [`Messages::publish`](crate::Messages::publish).
+    /// As [`Messages::publish`](tidemill_broker_topics::messages::Messages::publish).
     pub fn publish_once<'a>(
         &'a self,
         ctx: &'a RequestContext,

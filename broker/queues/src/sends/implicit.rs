@@ -3,6 +3,12 @@
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    api::{Header, Record},
+    memory::Pool,
+    routing::Scoped,
+};
+use tidemill_broker_topics::messages::publish::fingerprint;
 use tidemill_partition_log::{FetchError, PartitionLog};
 use tidemill_types::{Epoch, Offset};
 
@@ -12,15 +18,9 @@ use super::{
     window::{Window, parse_key, scan},
 };
 use crate::{
-    api::{Header, Record},
-    memory::Pool,
-    messages::publish::fingerprint,
-    queues::{
-        calls::{requests::FindKeys, wire::LastField},
-        headers::{self, header},
-        step::step_context,
-    },
-    routing::Scoped,
+    calls::{requests::FindKeys, wire::LastField},
+    headers::{self, header},
+    step::step_context,
 };
 
 /// Covers the first retries of clients and of webhook senders, while the records are usually still on bookies.
@@ -35,13 +35,13 @@ const FIRST_EPOCH: Epoch = Epoch(1);
 pub(super) const REQUEST_DIGITS: usize = 16;
 
 /// Identifies a request by its key and its records, so that the same key with other records is a new request.
-pub(crate) fn request(key: &str, mut records: Vec<Record>) -> u128 {
+pub fn request(key: &str, mut records: Vec<Record>) -> u128 {
     records.push(Record { value: Some(key.to_owned().into()), ..Record::default() });
     fingerprint(&records)[..16].iter().fold(0, |hash, byte| (hash << 8) | u128::from(*byte))
 }
 
 /// The header by which the window recognises one `part` of a [`request`].
-pub(crate) fn key(request: u128, part: &str) -> Header {
+pub fn key(request: u128, part: &str) -> Header {
     let own = digest(6, &request.to_be_bytes(), part.as_bytes());
     header(headers::IMPLICIT_KEY, &format_args!("{:016x}{:016x}", request >> 64, own >> 64))
 }

@@ -9,26 +9,28 @@ use std::{ops::Range, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use tidemill_partition_log::{FetchError, PartitionLog, QueueProgress};
-use tidemill_types::{GroupName, Offset, PartitionId, gate::Cause};
-
-use super::{Sends, window};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::Isolation,
     deadline::Deadline,
     error::RequestError,
     metadata::{is_awaited, retention_floors::queue_floor_ms},
-    queues::{calls::requests::Needed, records::signed},
 };
+use tidemill_partition_log::{FetchError, PartitionLog, QueueProgress};
+use tidemill_types::{GroupName, Offset, PartitionId, gate::Cause};
+
+use super::{Sends, window};
+use crate::{calls::requests::Needed, records::signed};
 
 /// Timeout for the queues of one partition. Retention in other partitions may be waiting.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A reader for which a topic keeps records. The order of the variants is the format between brokers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Keeper {
+pub enum Keeper {
+    /// A queue.
     Queue(GroupName),
+    /// A consumer group.
     Group(GroupName),
 }
 
@@ -87,7 +89,8 @@ impl Sends {
     async fn first_above_floor(&self, id: PartitionId) -> Result<Option<Offset>, FetchError> {
         let Some(topic) = self.metadata.live_topic_name(id.topic) else { return Ok(None) };
         let readers = self.metadata.readers(&topic).unwrap_or_default();
-        let protectors = readers.records().filter(|queue| !crate::metadata::is_read_only(queue, &topic));
+        let protectors =
+            readers.records().filter(|queue| !tidemill_broker_base::metadata::is_read_only(queue, &topic));
         let floor_ms = protectors.filter_map(|queue| queue_floor_ms(&queue.config)).max();
         let Some(floor_ms) = floor_ms.filter(|ms| *ms > self.node.config().retention_ms) else {
             return Ok(None);
@@ -126,7 +129,7 @@ impl Sends {
     }
 
     /// The reader without which the partition would be much smaller, if there is one.
-    pub(crate) async fn main_keeper(
+    pub async fn main_keeper(
         &self,
         ctx: &RequestContext,
         log: &Arc<PartitionLog>,

@@ -1,21 +1,17 @@
 //! Writes routed messages within the length limits of their queue.
 
+use tidemill_broker_base::{
+    access::RequestContext, api::Record, error::RequestError, full::queue_full, metadata::Topic,
+};
+use tidemill_broker_topics::produce::{Demand, LengthCheck};
 use tidemill_queue::{Overflow, stable_hash};
 use tidemill_types::{ErrorCode, GroupMode};
 
 use super::Sends;
 use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    full::queue_full,
-    metadata::Topic,
-    produce::{Demand, LengthCheck},
-    queues::{
-        calls::wire,
-        catalog::definition::Definition,
-        headers::{self, header},
-    },
+    calls::wire,
+    catalog::definition::Definition,
+    headers::{self, header},
 };
 
 impl Sends {

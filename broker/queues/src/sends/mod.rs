@@ -4,17 +4,17 @@ mod admission;
 pub(super) mod appends;
 mod checks;
 mod content;
-pub(crate) mod copies;
+pub mod copies;
 mod dead_letter;
 mod dedup;
 mod dropped;
 mod fallback;
 mod idempotent;
-pub(crate) mod implicit;
-pub(crate) mod keepers;
+pub mod implicit;
+pub mod keepers;
 mod length;
 mod moves;
-pub(crate) mod once;
+pub mod once;
 mod partitions;
 mod put;
 mod repeats;
@@ -29,13 +29,12 @@ mod window;
 use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{memory::Pool, metadata::Metadata, node::Node, ownership::Ownership};
+use tidemill_broker_topics::{messages::Messages, produce::Writes};
 use tidemill_types::PartitionId;
 
 use self::{admission::Admissions, dedup::Appenders, dropped::DropLog, start::Started};
 use super::{base::Base, calls::QueueCalls, catalog::Catalog};
-use crate::{
-    memory::Pool, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
-};
 
 /// Stores messages in queues, and frees the records that no queue needs any more.
 pub struct Sends {
@@ -44,7 +43,7 @@ pub struct Sends {
     ownership: Arc<Ownership>,
     writes: Arc<Writes>,
     messages: Arc<Messages>,
-    groups: Arc<crate::groups::Groups>,
+    groups: Arc<tidemill_broker_topics::groups::Groups>,
     catalog: Arc<Catalog>,
     calls: Arc<QueueCalls>,
     /// The memory of deduplication windows. It is separate, so that one queue's backlog cannot stop the sends to others.

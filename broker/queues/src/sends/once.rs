@@ -1,6 +1,14 @@
 //! Stores the copies of a routed message once, however often it is published. See [`Deduplication`].
 
 use sha2::{Digest, Sha256};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Header, Record, exchanges::Deduplication},
+    error::RequestError,
+    full::Full,
+    metadata::Topic,
+};
+use tidemill_broker_topics::produce::LengthCheck;
 use tidemill_fifo::Place;
 use tidemill_queue::Overflow;
 use tidemill_record::Provenance;
@@ -16,45 +24,39 @@ use super::{
     send::{Placed, dedup_key, digest, queue_key},
 };
 use crate::{
-    access::RequestContext,
-    api::{Header, Record, exchanges::Deduplication},
-    error::RequestError,
-    full::Full,
-    metadata::Topic,
-    produce::LengthCheck,
-    queues::{
-        bounds::check_id,
-        calls::wire::LastField,
-        catalog::topics::FIFO_WINDOW_MS,
-        headers::{self, header},
-    },
+    bounds::check_id,
+    calls::wire::LastField,
+    catalog::topics::FIFO_WINDOW_MS,
+    headers::{self, header},
 };
 
-pub(crate) fn check(deduplication: &Deduplication) -> Result<(), RequestError> {
+/// Checks the deduplication ID, if there is one.
+pub fn check(deduplication: &Deduplication) -> Result<(), RequestError> {
     deduplication.id.as_ref().map_or(Ok(()), |id| check_id("dedup_id", id))
 }
 
 /// The given deduplication ID, or else the hash of the body.
-pub(crate) fn id_of(record: &Record, given: Option<String>) -> String {
+pub fn id_of(record: &Record, given: Option<String>) -> String {
     given.unwrap_or_else(|| hex::encode(Sha256::digest(record.value.as_deref().unwrap_or_default())))
 }
 
 /// What a FIFO topic compares. Its journal stores it.
-pub(crate) fn topic_key(scope: &str, id: &str) -> u128 {
+pub fn topic_key(scope: &str, id: &str) -> u128 {
     digest(4, scope.as_bytes(), id.as_bytes())
 }
 
 /// The place of a message in a FIFO topic. A partition stores no copy after one with the same or a later place, so neither a
 /// repeated delivery nor a former coordinator can change the order.
-pub(crate) struct Position {
+pub struct Position {
     /// Identifies the topic and its journal.
-    pub(crate) source: String,
-    pub(crate) sequence: u64,
+    pub source: String,
+    /// The message's sequence number in that journal.
+    pub sequence: u64,
 }
 
 impl Position {
     /// Destinations that share a partition get their copies independently, so each has its own order.
-    pub(crate) fn lane(&self, destination: &Destination) -> u128 {
+    pub fn lane(&self, destination: &Destination) -> u128 {
         digest(5, self.source.as_bytes(), destination.to_string().as_bytes())
     }
 
@@ -62,13 +64,14 @@ impl Position {
         Place { lane: self.lane(destination), sequence: self.sequence, is_withdrawn: false }
     }
 
-    pub(crate) fn header(&self, destination: &Destination) -> Header {
+    /// The header that carries this place in the copy for `destination`.
+    pub fn header(&self, destination: &Destination) -> Header {
         header(headers::POSITION, &self.place(destination))
     }
 }
 
 /// F3: the refusal of a copy that its destination does not have, and can no longer store in order.
-pub(crate) fn missed() -> RequestError {
+pub fn missed() -> RequestError {
     RequestError::new(
         ErrorCode::InvalidArgument,
         "the destination has missed this message of a FIFO topic before",
@@ -77,7 +80,7 @@ pub(crate) fn missed() -> RequestError {
 
 impl Sink {
     /// Makes a FIFO queue compare a [marked](mark) copy's ID with those of all its senders.
-    pub(crate) fn use_own_deduplication(&self, record: &mut Record) {
+    pub fn use_own_deduplication(&self, record: &mut Record) {
         let Some(queue) = self.queue.as_ref().filter(|queue| queue.is_fifo()) else { return };
         let id = record.headers.iter().find(|h| h.key == headers::DEDUP_ID).and_then(|h| h.value.clone());
         if let Some(id) = id {
@@ -88,7 +91,7 @@ impl Sink {
 }
 
 /// Adds the headers by which a destination recognizes a duplicate.
-pub(crate) fn mark(record: &mut Record, Deduplication { scope, id }: Deduplication) {
+pub fn mark(record: &mut Record, Deduplication { scope, id }: Deduplication) {
     let id = id_of(record, id);
     record.headers.extend([header(headers::DEDUP_ID, &id), dedup_key(4, scope.as_bytes(), id.as_bytes())]);
 }
@@ -105,7 +108,7 @@ fn as_shortage(error: RequestError) -> RequestError {
 impl Sends {
     /// F4: makes a destination refuse the copies of these [marked](mark) records from now on. For each, it returns whether the
     /// destination has stored it before. A refusal does not tell that, because limits are checked before duplicates.
-    pub(crate) async fn withdraw_copies(
+    pub async fn withdraw_copies(
         &self,
         ctx: &RequestContext,
         destination: &Destination,

@@ -3,21 +3,16 @@
 use std::{collections::BTreeMap, num::NonZeroU32};
 
 use futures::future::join_all;
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError, routing::Scoped};
 use tidemill_types::{ErrorCode, PartitionId, growth::GROWTH_LEVEL};
 
 use super::{Sends, repeats::Scope, send::Placed};
 use crate::{
-    access::RequestContext,
-    api::Record,
-    error::RequestError,
-    queues::{
-        calls::{
-            requests::Append,
-            wire::{self, FromClient, LastField, Origin},
-        },
-        records::encoded_size,
+    calls::{
+        requests::Append,
+        wire::{self, FromClient, LastField, Origin},
     },
-    routing::Scoped,
+    records::encoded_size,
 };
 
 /// One request to a partition's owner takes no further record after this many bytes.

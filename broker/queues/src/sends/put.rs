@@ -1,20 +1,20 @@
 //! Puts messages in a temporary queue, through any broker.
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupName};
-
-use super::Sends;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::Record,
     error::RequestError,
     full::{Full, temporary_full},
     metadata::UsagePath,
     metrics::usage::{Direction, Place},
-    queues::{
-        calls::{requests::Put, wire::unexpected},
-        records::encoded_size,
-    },
+};
+use tidemill_types::{ErrorCode, GroupName};
+
+use super::Sends;
+use crate::{
+    calls::{requests::Put, wire::unexpected},
+    records::encoded_size,
 };
 
 /// One request to the host takes no further record after this many bytes.

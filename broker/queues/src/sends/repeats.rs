@@ -3,6 +3,17 @@
 use std::collections::BTreeMap;
 
 use futures::future::{BoxFuture, try_join_all};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Header, Record, RequestSequence},
+    error::RequestError,
+    metadata::Topic,
+    routing::{Scoped, leaves_doubt, with_retry_deadline},
+};
+use tidemill_broker_topics::{
+    messages::publish::{cannot_compare, earlier_fingerprint, fingerprint},
+    produce::LengthCheck,
+};
 use tidemill_record::partition_for_key;
 use tidemill_types::PartitionId;
 
@@ -14,20 +25,11 @@ use super::{
     window::parse_key,
 };
 use crate::{
-    access::RequestContext,
-    api::{Header, Record, RequestSequence},
-    error::RequestError,
-    messages::publish::{cannot_compare, earlier_fingerprint, fingerprint},
-    metadata::Topic,
-    produce::LengthCheck,
-    queues::{
-        calls::{
-            requests::FindKeys,
-            wire::{self, FromClient, LastField},
-        },
-        catalog::topics::FIFO_WINDOW_MS,
+    calls::{
+        requests::FindKeys,
+        wire::{self, FromClient, LastField},
     },
-    routing::{Scoped, leaves_doubt, with_retry_deadline},
+    catalog::topics::FIFO_WINDOW_MS,
 };
 
 /// What a client repeats with each attempt of a request.

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_base::error::RequestError;
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::keys;
 use tidemill_routing::{Envelope, Hop, Route, is_subscription};
 use tidemill_types::exchange::Destination;
 
 use super::{Sends, copies::Target};
-use crate::{error::RequestError, queues::catalog::route::OwnedRoute};
+use crate::catalog::route::OwnedRoute;
 
 /// Stands for the ID of a queue that does not exist.
 const NO_QUEUE_ID: u64 = u64::MAX;
@@ -58,11 +59,11 @@ fn targets(table: &MetaTable, routes: Vec<Route>) -> Vec<Target> {
 
 /// How many messages each destination has missed because of a stopped binding or alternate, and why.
 #[derive(Default)]
-pub(in crate::queues) struct Missed(BTreeMap<Destination, (u64, RequestError)>);
+pub(crate) struct Missed(BTreeMap<Destination, (u64, RequestError)>);
 
 impl Missed {
     /// Counts one message for each of these targets that is stopped.
-    pub(in crate::queues) fn add(&mut self, targets: &[Target]) {
+    pub(crate) fn add(&mut self, targets: &[Target]) {
         for target in targets {
             if let Some(why) = target.stop() {
                 self.0.entry(target.destination().clone()).or_insert_with(|| (0, why.clone())).0 += 1;
@@ -73,7 +74,7 @@ impl Missed {
 
 impl Sends {
     /// Counts and logs what each destination has missed.
-    pub(in crate::queues) async fn report_missed(&self, missed: Missed) {
+    pub(crate) async fn report_missed(&self, missed: Missed) {
         for (destination, (messages, why)) in missed.0 {
             let queue = if let Destination::Queue(name) = &destination { Some(name) } else { None };
             self.report_dropped(queue, messages, &why).await;
@@ -82,7 +83,7 @@ impl Sends {
 
     /// The targets of a message that enters `exchange`. It is routed as if the stopped bindings and alternates did not exist.
     /// Each destination that misses it for that reason follows as a [`Target::Stopped`].
-    pub(crate) fn route(&self, table: &MetaTable, exchange: &str, envelope: &Envelope<'_>) -> Vec<Target> {
+    pub fn route(&self, table: &MetaTable, exchange: &str, envelope: &Envelope<'_>) -> Vec<Target> {
         let Some(exchange) = table.routing().exchange(exchange) else { return Vec::new() };
         // By the destination of the binding. `None` stands for the hops to other exchanges.
         let mut stops: BTreeMap<Option<Destination>, RequestError> = BTreeMap::new();

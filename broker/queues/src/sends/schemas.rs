@@ -3,6 +3,7 @@
 use std::slice;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError, metadata::Topic};
 use tidemill_types::{TopicId, TopicName};
 use tokio::time::Instant;
 
@@ -11,18 +12,17 @@ use super::{
     copies::{Sink, Target},
     routes::topic_of,
 };
-use crate::{access::RequestContext, api::Record, error::RequestError, metadata::Topic};
 
 impl Sink {
     /// Its topic, if that validates records and is not among the `checked` ones.
-    pub(crate) fn unchecked_topic(&self, checked: &[TopicId]) -> Option<&Topic> {
+    pub fn unchecked_topic(&self, checked: &[TopicId]) -> Option<&Topic> {
         (self.topic.schemas.is_some() && !checked.contains(&self.topic.id)).then_some(&self.topic)
     }
 }
 
 impl Sends {
     /// The topics that validate records, of the targets whose refusal fails a message.
-    pub(crate) fn validating_topics(&self, targets: &[Target]) -> Vec<Topic> {
+    pub fn validating_topics(&self, targets: &[Target]) -> Vec<Topic> {
         let table = self.metadata.mirror().table();
         let required = targets.iter().filter(|target| !target.is_optional() && target.stop().is_none());
         let validating = |target: &Target| {
@@ -34,7 +34,7 @@ impl Sends {
     }
 
     /// Checks one copy, so that it does not take the rest of its batch with it.
-    pub(crate) fn check_copy_schema<'a>(
+    pub fn check_copy_schema<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a Topic,

@@ -2,6 +2,15 @@
 
 use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext},
+    api::{OutgoingMessage, Record, RequestSequence, SentMessage},
+    error::{RequestError, quoted},
+    limits,
+    metadata::Topic,
+    routing::with_retry_deadline,
+};
+use tidemill_broker_topics::produce::{LengthCheck, trace};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY, Options};
 use tidemill_record::HEADER_BYTES;
 use tidemill_types::{ErrorCode, PartitionId};
@@ -15,20 +24,11 @@ use super::{
     storage::check_repeatable,
 };
 use crate::{
-    access::{Permission, RequestContext},
-    api::{OutgoingMessage, Record, RequestSequence, SentMessage},
-    error::{RequestError, quoted},
-    limits,
-    metadata::Topic,
-    produce::{LengthCheck, trace},
-    queues::{
-        bounds::{bounded_ms, check_id},
-        calls::wire::FromClient,
-        catalog::{definition::Definition, grants::authorize_sender},
-        headers::{self, header},
-        records::{encoded_size, signed},
-    },
-    routing::with_retry_deadline,
+    bounds::{bounded_ms, check_id},
+    calls::wire::FromClient,
+    catalog::{definition::Definition, grants::authorize_sender},
+    headers::{self, header},
+    records::{encoded_size, signed},
 };
 
 /// Headers of a message, which leaves room for the reserved ones.
@@ -45,7 +45,7 @@ pub(super) fn digest(kind: u8, scope: &[u8], id: &[u8]) -> u128 {
 }
 
 /// The header with a [`digest`].
-pub(super) fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
+pub(super) fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> tidemill_broker_base::api::Header {
     header(headers::DEDUP_KEY, &format!("{:032x}", digest(kind, scope, id)))
 }
 
@@ -59,7 +59,11 @@ pub(super) fn queue_digest(queue: &Options, group: Option<&[u8]>, id: &[u8]) -> 
 }
 
 /// The header with a [`queue_digest`].
-pub(super) fn queue_key(queue: &Options, group: Option<&[u8]>, id: &[u8]) -> crate::api::Header {
+pub(super) fn queue_key(
+    queue: &Options,
+    group: Option<&[u8]>,
+    id: &[u8],
+) -> tidemill_broker_base::api::Header {
     header(headers::DEDUP_KEY, &format!("{:032x}", queue_digest(queue, group, id)))
 }
 
@@ -299,7 +303,7 @@ impl Sends {
     /// The sequence of a producer's next request to a queue, or of its first one.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, `UNSUPPORTED` for a temporary queue, or as [`Messages::next_sequence`](crate::Messages::next_sequence).
+    /// `UNKNOWN_QUEUE`, `UNSUPPORTED` for a temporary queue, or as [`Messages::next_sequence`](tidemill_broker_topics::messages::Messages::next_sequence).
     pub fn next_sequence<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -11,18 +11,15 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{access::RequestContext, error::RequestError};
 use tidemill_types::{GroupName, GroupRecord, StartAt, TopicId};
 
 use super::Sends;
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    queues::{
-        calls::requests::Describe,
-        catalog::{
-            definition::Definition,
-            start::{has_trimmed_topics, is_relative},
-        },
+    calls::requests::Describe,
+    catalog::{
+        definition::Definition,
+        start::{has_trimmed_topics, is_relative},
     },
 };
 
@@ -49,7 +46,7 @@ impl Started {
 
 impl Sends {
     /// Returns once the queue is certain to read every record that is stored from now on.
-    pub(in crate::queues) async fn fix_start(
+    pub(crate) async fn fix_start(
         &self,
         ctx: &RequestContext,
         queue: &Definition,
@@ -66,7 +63,7 @@ impl Sends {
     }
 
     /// [`Self::fix_start`] for a queue that has just been declared with `start_at`.
-    pub(in crate::queues) async fn fix_declared_start(
+    pub(crate) async fn fix_declared_start(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

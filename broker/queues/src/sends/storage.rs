@@ -3,6 +3,14 @@
 use std::slice;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{OutgoingMessage, Published, Record, RequestSequence},
+    error::RequestError,
+    metadata::Topic,
+    topic_settings::DEDUP_WINDOW,
+};
+use tidemill_broker_topics::produce::LengthCheck;
 use tidemill_queue::keys;
 use tidemill_record::Provenance;
 use tidemill_types::ErrorCode;
@@ -14,17 +22,9 @@ use super::{
     send::{Placed, total_failure},
 };
 use crate::{
-    access::RequestContext,
-    api::{OutgoingMessage, Published, Record, RequestSequence},
-    error::RequestError,
-    metadata::Topic,
-    produce::LengthCheck,
-    queues::{
-        calls::wire::LastField,
-        catalog::{definition::Definition, storage::Storage},
-        records::unsigned,
-    },
-    topic_settings::DEDUP_WINDOW,
+    calls::wire::LastField,
+    catalog::{definition::Definition, storage::Storage},
+    records::unsigned,
 };
 
 impl Sink {
@@ -34,7 +34,7 @@ impl Sink {
     }
 
     /// Whether it has no log. Its messages then end with it, and a repeated write is not recognized.
-    pub(crate) fn is_temporary(&self) -> bool {
+    pub fn is_temporary(&self) -> bool {
         self.in_memory().is_some()
     }
 }
@@ -142,7 +142,7 @@ impl Sends {
 
     /// Stores complete copies in order, and returns a result for each. After one fails, the later ones for its partition fail
     /// too. With `is_limited`, a stored queue refuses those that exceed its limits.
-    pub(crate) fn store_copies<'a>(
+    pub fn store_copies<'a>(
         &'a self,
         ctx: &'a RequestContext,
         sink: &'a Sink,

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream};
+use tidemill_broker_base::{error::RequestError, metadata::Topic, tenants::Origin};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_runtime::TimerQueue;
 use tidemill_types::{
@@ -14,7 +15,7 @@ use tidemill_types::{
 use tokio::time::Instant;
 
 use super::{Sends, window};
-use crate::{error::RequestError, metadata::Topic, queues::step::step_context, tenants::Origin};
+use crate::step::step_context;
 
 /// How often partitions with closed ledgers are checked.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -90,13 +91,13 @@ impl Schedule {
 
 impl Sends {
     /// Makes these partitions be checked, if this broker owns them.
-    pub(in crate::queues) fn trim_soon(&self, ids: impl Iterator<Item = PartitionId>) {
+    pub(crate) fn trim_soon(&self, ids: impl Iterator<Item = PartitionId>) {
         self.untrimmed.lock().extend(ids);
     }
 }
 
 /// Runs until it is dropped.
-pub(in crate::queues) fn run(sends: &Sends) -> BoxFuture<'_, ()> {
+pub(crate) fn run(sends: &Sends) -> BoxFuture<'_, ()> {
     let task = sends.node.background().task("delete on acknowledgement").every(INTERVAL);
     task.run_with((sends, Watched::default()), |(sends, watched)| Box::pin(round(sends, watched)))
 }

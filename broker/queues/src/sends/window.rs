@@ -6,19 +6,19 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_broker_base::{
+    api::Isolation,
+    memory::{Pool, Share},
+};
 use tidemill_fifo::Place;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_record::Record;
 use tidemill_types::Offset;
 
 use crate::{
-    api::Isolation,
-    memory::{Pool, Share},
-    queues::{
-        bodies::chunk::{Chunk, is_compressed},
-        headers,
-        records::unsigned,
-    },
+    bodies::chunk::{Chunk, is_compressed},
+    headers,
+    records::unsigned,
 };
 
 /// Bytes in one read while the window is rebuilt.
@@ -241,8 +241,9 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{config::BrokerConfig, memory::Memory};
+
     use super::*;
-    use crate::{config::BrokerConfig, memory::Memory};
 
     #[test]
     fn a_forgetful_window_takes_every_key_and_leaves_room_for_configured_ones() {

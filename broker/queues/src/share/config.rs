@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{ShareConfig, share_config::has_fixed_topics},
+    error::RequestError,
+};
 use tidemill_queue::{Options, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, TopicName, Version, gate::Permit};
 
 use super::{ShareGroups, limit};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{ShareConfig, share_config::has_fixed_topics},
-    error::RequestError,
-    queues::catalog::{definition, grants::authorize_config},
-};
+use crate::catalog::{definition, grants::authorize_config};
 
 /// Attempts to change a group that others change at the same time.
 const ATTEMPTS: u32 = 10;

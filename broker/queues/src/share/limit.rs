@@ -1,14 +1,14 @@
 //! Limits the queues that a user creates by subscribing, which needs only `read`. Each queue records who created it, so one
 //! user's queues do not count against another.
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::{RequestError, quoted},
+};
 use tidemill_queue::keys;
 use tidemill_types::{GroupConfig, GroupName};
 
 use super::ShareGroups;
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    error::{RequestError, quoted},
-};
 
 /// Precedes the creator's name in [`keys::SUBSCRIBED`].
 const USER_PREFIX: &str = "user:";

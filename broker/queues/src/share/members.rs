@@ -7,18 +7,18 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::MutexGuard;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
+    error::RequestError,
+};
 use tidemill_types::{Epoch, ErrorCode, GroupName, TopicName};
 use tokio::time::Instant;
 
 use super::{ShareGroups, roster::Roster};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
-    error::RequestError,
-    queues::{
-        bounds::check_id,
-        calls::requests::{Forget, OpenShare},
-    },
+    bounds::check_id,
+    calls::requests::{Forget, OpenShare},
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -34,7 +34,7 @@ impl ShareGroups {
     }
 
     /// Removes the members that have timed out, also while no request arrives.
-    pub(in crate::queues) fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         self.share_members.lock().sweep(Instant::now());
     }
 

@@ -18,10 +18,11 @@ mod roster;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{metadata::Metadata, node::Node, ownership::Ownership};
+use tidemill_broker_topics::groups::Groups;
 
 use self::roster::Roster;
 use super::{base::Base, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs};
-use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership};
 
 /// Share groups: their members, settings, offsets and leased records.
 pub struct ShareGroups {

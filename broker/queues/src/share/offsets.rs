@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
-
-use super::ShareGroups;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{SettledOffsets, ShareOffset},
     audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
-    queues::{
-        calls::requests::{ReadSettled, ReadShare, ResetShare},
-        records::unsigned,
-    },
+};
+use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
+
+use super::ShareGroups;
+use crate::{
+    calls::requests::{ReadSettled, ReadShare, ResetShare},
+    records::unsigned,
 };
 
 impl ShareGroups {

@@ -1,22 +1,22 @@
 //! Leasing and settling records through any broker.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
+    error::RequestError,
+    limits::MAX_FETCH_PARTITIONS,
+    routing::Scoped,
+};
 use tidemill_queue::{SettleError, stable_hash};
 use tidemill_types::GroupName;
 use tokio::time::Instant;
 
 use super::ShareGroups;
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
-    error::RequestError,
-    limits::MAX_FETCH_PARTITIONS,
-    queues::{
-        calls::requests::{AcquireShare, ReleaseShare, SettleShare},
-        catalog::usage::DeliveryMeters,
-        coordinator::share_records::MAX_WAIT,
-    },
-    routing::Scoped,
+    calls::requests::{AcquireShare, ReleaseShare, SettleShare},
+    catalog::usage::DeliveryMeters,
+    coordinator::share_records::MAX_WAIT,
 };
 
 fn hash(text: &str) -> u32 {

@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tidemill_types::GroupName;
-use tokio::time::Instant;
-
-use crate::{
+use tidemill_broker_base::{
     api::{ShareConfig, ShareMember},
     error::RequestError,
     memory::Charge,
 };
+use tidemill_types::GroupName;
+use tokio::time::Instant;
 
 const SESSION_TIMEOUT: Duration = ShareConfig::SESSION_TIMEOUT;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,6 +1,9 @@
 //! Gives streams the retention of their policies. As in RabbitMQ, a policy replaces the stream's own limit, even a lower one.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext, api::policies::PolicyEffect, error::RequestError, limits::MAX_MS,
+};
 use tidemill_queue::Options;
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_topic_config::{Row, deletions};
@@ -9,10 +12,7 @@ use tidemill_types::{
 };
 
 use super::{Streams, info};
-use crate::{
-    access::RequestContext, api::policies::PolicyEffect, error::RequestError, limits::MAX_MS,
-    queues::configs::change::ATTEMPTS,
-};
+use crate::configs::change::ATTEMPTS;
 
 /// The stream's own limits, while a policy replaces them.
 const OWN_AGE: &str = "annotation.stream.own.retention.ms";
@@ -58,7 +58,7 @@ impl Streams {
     }
 
     /// Fails if the policies in `hosts` would endanger the messages of a queue that reads the stream's topic.
-    pub(crate) fn check_policies<'a>(
+    pub fn check_policies<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -68,7 +68,7 @@ impl Streams {
     }
 
     /// What the policies in `hosts` would do to the stream with this name, if they lower its retention.
-    pub(crate) fn policy_effect(&self, name: &GroupName, hosts: &VirtualHosts) -> Option<PolicyEffect> {
+    pub fn policy_effect(&self, name: &GroupName, hosts: &VirtualHosts) -> Option<PolicyEffect> {
         let topic = self.catalog.stream(name).ok()?;
         let policies = info(&topic, hosts).policies;
         let new = with_policy(topic.config.clone(), &policies.definition);
@@ -90,7 +90,7 @@ impl Streams {
     }
 
     /// Updates the stream with this name, if there is one. No grant is checked.
-    pub(crate) fn apply_policies<'a>(
+    pub fn apply_policies<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,

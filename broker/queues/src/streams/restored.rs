@@ -3,6 +3,11 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, permits},
+    error::RequestError,
+    metadata::streams::{STREAM_SETTING, is_stream},
+};
 use tidemill_queue::keys::DECLARED_PREFIX;
 use tidemill_types::{
     GroupName, Settings,
@@ -10,12 +15,7 @@ use tidemill_types::{
 };
 
 use super::{Streams, info, policies::with_policy};
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, permits},
-    error::RequestError,
-    metadata::streams::{STREAM_SETTING, is_stream},
-    queues::catalog::restored::had_cleanup,
-};
+use crate::catalog::restored::had_cleanup;
 
 fn declared(settings: &Settings) -> Settings {
     settings.iter().filter(|(key, _)| key.starts_with(DECLARED_PREFIX)).collect()

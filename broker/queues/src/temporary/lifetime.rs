@@ -17,6 +17,13 @@ use futures::{
 };
 use parking_lot::Mutex;
 use tidemill_auth::credential;
+use tidemill_broker_base::{
+    access::RequestContext,
+    deadline::Deadline,
+    error::{RequestError, quoted},
+    metadata::gate,
+    names::group_name,
+};
 use tidemill_meta_client::Session;
 use tidemill_queue::{GeneratedName, Options, Sharing};
 use tidemill_types::{
@@ -27,21 +34,14 @@ use tidemill_types::{
 
 use super::TemporaryQueues;
 use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::{RequestError, quoted},
-    metadata::gate,
-    names::group_name,
-    queues::{
-        calls::requests::DeleteTemporary,
-        catalog::definition::unknown_queue,
-        coordinator::counts::{accounts, check_deletion},
-        hosted::{
-            messages::Messages,
-            table::{Hosted, generated_id, record},
-        },
-        machines::machine::{Opening, queue_time},
+    calls::requests::DeleteTemporary,
+    catalog::definition::unknown_queue,
+    coordinator::counts::{accounts, check_deletion},
+    hosted::{
+        messages::Messages,
+        table::{Hosted, generated_id, record},
     },
+    machines::machine::{Opening, queue_time},
 };
 
 /// The shortest pause between two comparisons of the queues with their records.
@@ -52,7 +52,7 @@ const CHANGE_PAUSE: Duration = Duration::from_secs(1);
 pub(super) const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the coordinator of this broker's temporary queues until it is dropped.
-pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
+pub(crate) async fn run(temporary: &Arc<TemporaryQueues>) {
     let changes = stream::unfold(temporary.metadata.mirror().changed(), |mut metadata| async move {
         tokio::time::sleep(CHANGE_PAUSE).await;
         tokio::select! {
@@ -123,17 +123,13 @@ impl TemporaryQueues {
     }
 
     /// A name that no queue has had, and that leads to this broker.
-    pub(in crate::queues) fn generate_name(
-        &self,
-        prefix: &str,
-        sharing: Sharing,
-    ) -> Result<GroupName, RequestError> {
+    pub(crate) fn generate_name(&self, prefix: &str, sharing: Sharing) -> Result<GroupName, RequestError> {
         let parts = GeneratedName { session: self.own_session()?, sharing };
         group_name(&parts.format(prefix, u128::from_be_bytes(credential::random()?)))
     }
 
     /// Creates a queue on this broker from validated settings. Returns false if the name is taken.
-    pub(in crate::queues) fn create_temporary<'a>(
+    pub(crate) fn create_temporary<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -213,7 +209,7 @@ impl TemporaryQueues {
     }
 
     /// Makes sure that the metadata has the record of a queue on this broker, which a binding to it needs.
-    pub(in crate::queues) async fn record_here(
+    pub(crate) async fn record_here(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -282,7 +278,7 @@ impl TemporaryQueues {
     }
 
     /// Runs a [`DeleteTemporary`] on the broker that holds the queue. Nothing comes between the check and the end of the queue.
-    pub(in crate::queues) async fn delete_here(
+    pub(crate) async fn delete_here(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

@@ -9,12 +9,12 @@ mod put;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{metadata::Metadata, node::Node, tenants::Tenants};
 use tidemill_routing::policy::VirtualHosts;
 use tokio::sync::Notify;
 
 pub use self::owner::QueueOwner;
 use super::{base::Base, calls::QueueCalls, catalog::Catalog, machines::Machines};
-use crate::{metadata::Metadata, node::Node, tenants::Tenants};
 
 /// Creates, fills and ends the temporary queues of this broker.
 pub struct TemporaryQueues {

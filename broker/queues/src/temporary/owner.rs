@@ -3,18 +3,16 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::access::next_connection;
 use tidemill_transaction::Connection;
 use tidemill_types::GroupName;
 
 use super::TemporaryQueues;
-use crate::{
-    access::next_connection,
-    queues::{hosted::table::Hosted, step::step_context},
-};
+use crate::{hosted::table::Hosted, step::step_context};
 
 /// A connection that may have exclusive queues. They are deleted when this is dropped.
 ///
-/// A request is that of the owner if its [`RequestContext::connection`](crate::RequestContext::connection) is
+/// A request is that of the owner if its [`RequestContext::connection`](tidemill_broker_base::access::RequestContext::connection) is
 /// [`Self::connection`].
 pub struct QueueOwner {
     temporary: Arc<TemporaryQueues>,

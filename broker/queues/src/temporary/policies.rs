@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
 use tidemill_queue::Options;
 use tidemill_types::{GroupRecord, meta::QueueChange};
 
 use super::{TemporaryQueues, lifetime::RECORD_TIMEOUT};
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError, queues::hosted::table::Hosted};
+use crate::hosted::table::Hosted;
 
 impl TemporaryQueues {
     /// Gives every queue the effect of the current policies. It costs nothing unless those have changed.
-    pub(crate) fn follow_policies(&self) {
+    pub fn follow_policies(&self) {
         let mut followed = self.followed.lock();
         let current = self.catalog.virtual_hosts();
         if !followed.is_same(&current) {

@@ -1,20 +1,20 @@
 //! Adds messages to a temporary queue on the broker that holds it.
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::RequestError,
+    full::{Full, temporary_full},
+};
 use tidemill_queue::{GeneratedName, Now, Overflow, Queue, Sharing, Vacancy};
 use tidemill_record::Record;
 use tidemill_types::GroupName;
 
 use super::TemporaryQueues;
 use crate::{
-    access::RequestContext,
-    error::RequestError,
-    full::{Full, temporary_full},
-    queues::{
-        calls::requests::Put,
-        catalog::definition::unknown_queue,
-        headers,
-        hosted::{messages, table::Hosted},
-    },
+    calls::requests::Put,
+    catalog::definition::unknown_queue,
+    headers,
+    hosted::{messages, table::Hosted},
 };
 
 impl Hosted {
@@ -67,7 +67,7 @@ impl Hosted {
 
 impl TemporaryQueues {
     /// Runs a [`Put`] on the broker that holds the queue.
-    pub(in crate::queues) async fn put_here(
+    pub(crate) async fn put_here(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

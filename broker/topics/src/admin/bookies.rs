@@ -3,6 +3,13 @@
 use std::{fmt::Display, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    deadline::Deadline,
+    error::{RequestError, quoted},
+    metadata::Metadata,
+    ownership::Ownership,
+};
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_proto::v1;
 use tidemill_types::{
@@ -14,13 +21,6 @@ use super::{
     Admin,
     ledgers::{self, PAGE},
     members,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    deadline::Deadline,
-    error::{RequestError, quoted},
-    metadata::Metadata,
-    ownership::Ownership,
 };
 
 /// Ledgers that are listed individually.

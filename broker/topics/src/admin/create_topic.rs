@@ -3,6 +3,13 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Declaration, Permission, RequestContext, Resource, Steps, keep_protection},
+    api::{Existing, TopicInfo},
+    error::{RequestError, quoted},
+    names::user_topic_name,
+    topic_config,
+};
 use tidemill_types::{
     ErrorCode, TopicRecord,
     meta::{Command, Reply},
@@ -10,13 +17,6 @@ use tidemill_types::{
 };
 
 use super::Admin;
-use crate::{
-    access::{Declaration, Permission, RequestContext, Resource, Steps, keep_protection},
-    api::{Existing, TopicInfo},
-    error::{RequestError, quoted},
-    names::user_topic_name,
-    topic_config,
-};
 
 /// Which existing topic satisfies a request.
 #[derive(Clone, Copy, PartialEq, Eq)]

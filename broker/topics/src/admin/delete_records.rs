@@ -3,11 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::FetchError;
-use tidemill_types::{Epoch, ErrorCode, Offset};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource},
     api::Truncated,
     audit::Change,
@@ -16,6 +12,10 @@ use crate::{
     peers::Forwarded,
     routing::{Call, Remote},
 };
+use tidemill_partition_log::FetchError;
+use tidemill_types::{Epoch, ErrorCode, Offset};
+
+use super::Admin;
 
 /// Longest time that it may take.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_meta_client::MetaTable;
-use tidemill_types::{Member, MemberRole, PartitionRecord, TopicName, TopicRecord};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe, require_caller},
     api::{ClusterMetadata, PartitionInfo, TopicInfo},
     error::RequestError,
@@ -15,6 +11,10 @@ use crate::{
     names::address,
     topic_config,
 };
+use tidemill_meta_client::MetaTable;
+use tidemill_types::{Member, MemberRole, PartitionRecord, TopicName, TopicRecord};
+
+use super::Admin;
 
 impl Admin {
     /// Describes the brokers and the named topics, or all user topics if `names` is empty.
@@ -58,8 +58,10 @@ impl Admin {
         topic: &TopicRecord,
         table: &MetaTable,
     ) -> TopicInfo {
-        let hides_config =
-            ctx.is_denied(crate::access::Permission::Inspect, Resource::Topic(topic.name.as_str()));
+        let hides_config = ctx.is_denied(
+            tidemill_broker_base::access::Permission::Inspect,
+            Resource::Topic(topic.name.as_str()),
+        );
         TopicInfo {
             topic: topic.clone(),
             config: if hides_config {

@@ -3,11 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use tidemill_partition_log::LogState;
-use tidemill_types::{ErrorCode, Offset, PartitionId, TopicConfig, TopicName, TopicRecord, mirror};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::PartitionDescription,
     error::RequestError,
@@ -15,6 +11,10 @@ use crate::{
     routing::BACKOFF,
     topic_settings::{compacted_growth, grown_compaction},
 };
+use tidemill_partition_log::LogState;
+use tidemill_types::{ErrorCode, Offset, PartitionId, TopicConfig, TopicName, TopicRecord, mirror};
+
+use super::Admin;
 
 /// Partitions that are checked at the same time.
 const CONCURRENCY: usize = 16;

@@ -1,6 +1,11 @@
 //! Closes a ledger that has lost more replicas than its ack quorum tolerates.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    audit::Change,
+    error::RequestError,
+};
 use tidemill_partition_log::{ForceCloseError, LostRecords, force_close, forecast_loss};
 use tidemill_proto::v1;
 use tidemill_types::{
@@ -9,11 +14,6 @@ use tidemill_types::{
 };
 
 use super::Admin;
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    audit::Change,
-    error::RequestError,
-};
 
 impl Admin {
     /// Closes a ledger by force, and returns it with the records that are lost. With `dry_run` it only reports them.

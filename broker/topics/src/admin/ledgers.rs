@@ -1,6 +1,12 @@
 //! Lists ledgers.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    api::LedgerQuery,
+    error::RequestError,
+    limits,
+};
 use tidemill_ledger::Holds;
 use tidemill_proto::v1;
 use tidemill_types::{
@@ -9,12 +15,6 @@ use tidemill_types::{
 };
 
 use super::Admin;
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    api::LedgerQuery,
-    error::RequestError,
-    limits,
-};
 
 /// Ledgers in one read from the quorum.
 pub(super) const PAGE: u32 = 1_000;

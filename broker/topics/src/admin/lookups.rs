@@ -3,17 +3,17 @@
 use std::{collections::HashMap, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    error::RequestError,
+    topic_config,
+};
 use tidemill_types::{
     GroupName, Offset, PartitionId, TopicConfig, TopicControl, TopicName, TopicRecord,
     meta::{ControlAnswer, ControlQuery, MAX_BATCH},
 };
 
 use super::Admin;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    error::RequestError,
-    topic_config,
-};
 
 /// How long a lookup waits for this broker's mirror to have what the quorum returned.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,7 +92,7 @@ impl Admin {
     }
 
     /// This broker's defaults, as far as they decide which records are deleted.
-    pub(crate) fn topic_defaults(&self) -> tidemill_topic_config::Defaults {
+    pub fn topic_defaults(&self) -> tidemill_topic_config::Defaults {
         tidemill_topic_config::Defaults::new(self.node.config().retention_ms)
     }
 

@@ -1,12 +1,11 @@
 //! Members, their drains and the repairs, as administrators see them.
 
+use tidemill_broker_base::names::address;
 use tidemill_proto::{meta, v1};
 use tidemill_types::{BookieState, Member, MemberRole};
 
-use crate::names::address;
-
 /// `load` counts the partitions of a broker, or the ledgers of a bookie.
-pub(crate) fn member(m: &Member, load: u64) -> v1::Member {
+pub fn member(m: &Member, load: u64) -> v1::Member {
     v1::Member {
         id: m.id.to_string(),
         role: role(m.role).to_owned(),

@@ -8,17 +8,19 @@ mod empty;
 mod force_close;
 mod ledgers;
 mod lookups;
-pub(crate) mod members;
+pub mod members;
 mod partition;
 mod placement;
 mod queue_rules;
 mod quorum;
-pub(crate) mod status;
+pub mod status;
 mod topics;
 
 use std::sync::Arc;
 
-use crate::{common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+use tidemill_broker_base::{
+    common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+};
 
 /// Inspects and changes topics, bookies, ledgers and the quorum.
 pub struct Admin {
@@ -29,7 +31,8 @@ pub struct Admin {
 }
 
 impl Admin {
-    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
+    /// Creates the part.
+    pub fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         Self { node, metadata, ownership, router }
     }
 }

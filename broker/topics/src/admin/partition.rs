@@ -3,12 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::LogState;
-use tidemill_proto::v1;
-use tidemill_types::PartitionId;
-
-use super::{Admin, describe::partition_info};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource},
     api::{OwnerStatus, PartitionDescription},
     error::RequestError,
@@ -16,6 +11,11 @@ use crate::{
     peers::Forwarded,
     routing::{Call, Remote},
 };
+use tidemill_partition_log::LogState;
+use tidemill_proto::v1;
+use tidemill_types::PartitionId;
+
+use super::{Admin, describe::partition_info};
 
 /// Timeout for the owner's response.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -3,19 +3,19 @@
 use std::collections::{BTreeSet, HashMap};
 
 use futures::future::BoxFuture;
-use tidemill_types::{
-    TopicId, TopicRecord,
-    meta::{Command, Reply},
-};
-
-use super::{Admin, topics::EFFECT_TIMEOUT};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     error::{RequestError, quoted},
     metadata::live_owner,
     topic_config,
     topic_settings::{OWNER_PARTITIONS, Pins, is_annotation},
 };
+use tidemill_types::{
+    TopicId, TopicRecord,
+    meta::{Command, Reply},
+};
+
+use super::{Admin, topics::EFFECT_TIMEOUT};
 
 impl Admin {
     /// Changes the keys `copies` and `placement.owner.partitions` of `topic`, and its annotations, unless it has changed since it

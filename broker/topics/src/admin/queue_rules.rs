@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use tidemill_queue::{Options, keys};
-use tidemill_types::{GroupMode, GroupRecord, Subcode, TopicConfig, TopicName, TopicRecord};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe},
     error::RequestError,
     metadata::is_read_only,
     topic_config::retention_ms,
     topic_settings::{DEDUP_WINDOW, DELETE_ON_ACK},
 };
+use tidemill_queue::{Options, keys};
+use tidemill_types::{GroupMode, GroupRecord, Subcode, TopicConfig, TopicName, TopicRecord};
+
+use super::Admin;
 
 fn deletes_on_ack(config: &TopicConfig) -> bool {
     config.settings.parse(DELETE_ON_ACK) == Some(true)
@@ -42,7 +42,7 @@ fn refuse(field: &str, why: &str, allowed: &str) -> Result<(), RequestError> {
 
 impl Admin {
     /// Checks that the topic `name`, which is `old` or does not exist, may get these partitions and this configuration.
-    pub(crate) async fn check_queues(
+    pub async fn check_queues(
         &self,
         ctx: &RequestContext,
         name: &TopicName,
@@ -53,7 +53,7 @@ impl Admin {
         let compacts =
             config.cleanup.policy.compacts() && old.is_none_or(|old| !old.config.cleanup.policy.compacts());
         let grows = old.is_some_and(|old| partitions > old.partitions);
-        if grows && old.is_some_and(|old| crate::metadata::streams::is_stream(&old.config)) {
+        if grows && old.is_some_and(|old| tidemill_broker_base::metadata::streams::is_stream(&old.config)) {
             return refuse(
                 "partitions",
                 &format!("topic {name} is a stream, which has one sequence of offsets"),
@@ -132,7 +132,7 @@ impl Admin {
     }
 
     /// The queue whose own topic this is, according to the mirror.
-    pub(crate) fn queue_owning(&self, name: &str) -> Option<Arc<GroupRecord>> {
+    pub fn queue_owning(&self, name: &str) -> Option<Arc<GroupRecord>> {
         let id = self.metadata.topic_id_of(name)?;
         let is_consumed = {
             let table = self.metadata.mirror().table();

@@ -1,16 +1,16 @@
 //! The members of the metadata quorum, and its feature level.
 
 use futures::future::BoxFuture;
-use tidemill_meta_client::{FeatureLevel, MemberChange};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::QuorumStatus,
     audit::{Change, Outcome},
     error::{RequestError, quoted},
     metadata::await_decision,
 };
+use tidemill_meta_client::{FeatureLevel, MemberChange};
+
+use super::Admin;
 
 /// The longest `host:port`, in bytes.
 const MAX_ADDRESS: usize = 262;

@@ -3,6 +3,11 @@
 use std::collections::{BTreeSet, HashMap};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    error::RequestError,
+    metadata::live_owner,
+};
 use tidemill_meta_client::MetaStatus;
 use tidemill_proto::v1::{ClusterStatusResponse, QuorumMember};
 use tidemill_types::{
@@ -11,11 +16,6 @@ use tidemill_types::{
 };
 
 use super::{Admin, ledgers::PAGE, members};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    error::RequestError,
-    metadata::live_owner,
-};
 
 impl Admin {
     /// Returns the cluster's members, its size, and the state of its replication and its quorum. It reads every ledger's metadata.
@@ -78,7 +78,7 @@ impl Admin {
 }
 
 /// The voters, whether they respond or not, and everybody else who is known.
-pub(crate) fn quorum(reports: &[(String, Option<MetaStatus>)]) -> Vec<QuorumMember> {
+pub fn quorum(reports: &[(String, Option<MetaStatus>)]) -> Vec<QuorumMember> {
     let statuses = || reports.iter().filter_map(|(_, s)| s.as_ref());
     let informed = statuses().max_by_key(|s| (s.role == "leader", s.term, s.applied));
     let voters = informed.map_or(&[][..], |s| &s.voters);

@@ -7,17 +7,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::LogState;
-use tidemill_types::{
-    ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
-    gate::Permit,
-    meta::Reply,
-    protection::{Protector, TOPIC_KEY},
-    topic_schema,
-};
-
-use super::Admin;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, permits},
     api::TopicInfo,
     error::RequestError,
@@ -29,6 +19,16 @@ use crate::{
     names::user_topic_name,
     topic_config,
 };
+use tidemill_partition_log::LogState;
+use tidemill_types::{
+    ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
+    gate::Permit,
+    meta::Reply,
+    protection::{Protector, TOPIC_KEY},
+    topic_schema,
+};
+
+use super::Admin;
 
 /// How long a response waits for its change to take effect on this broker.
 pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const ALTER_ATTEMPTS: u32 = 5;
 
 /// The partition count that a change asks for.
 #[derive(Clone, Copy)]
-pub(crate) struct NewCount {
+pub struct NewCount {
     partitions: Option<u32>,
     /// Whether a topic may be compacted although its keys move or have moved.
     allows_compacted: bool,
@@ -77,7 +77,7 @@ impl Admin {
     }
 
     /// [`Self::alter_topic`], where `on_hold` says whether it may end a hold.
-    pub(crate) fn change_topic<'a>(
+    pub fn change_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
@@ -218,14 +218,14 @@ impl Admin {
     }
 
     /// Fails if `config` sets a subject that the caller may not use.
-    pub(crate) fn admit_config(
+    pub fn admit_config(
         &self,
         ctx: &RequestContext,
         topic: &str,
         config: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
         if config.iter().any(|(key, value)| key.starts_with(topic_schema::PREFIX) && !value.is_empty()) {
-            crate::schemas::authorize_subjects(ctx, &self.metadata, topic, config)?;
+            tidemill_broker_base::schemas::authorize_subjects(ctx, &self.metadata, topic, config)?;
         }
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Admin {
 
     /// Describes a topic once all its partitions have owners and this broker's are open, so that a write right afterwards
     /// succeeds. If that takes too long, the description shows the partitions without an owner.
-    pub(crate) async fn when_served(&self, ctx: &RequestContext, topic: &TopicRecord) -> TopicInfo {
+    pub async fn when_served(&self, ctx: &RequestContext, topic: &TopicRecord) -> TopicInfo {
         // Every change of the metadata repeats the check, so it continues where the last one stopped.
         let checked = AtomicU32::new(0);
         let served = || {

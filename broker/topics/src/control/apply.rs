@@ -3,6 +3,14 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{AppliedTopic, TopicSpec},
+    error::RequestError,
+    limits,
+    metadata::gate,
+    topic_config,
+};
 use tidemill_types::{
     TopicId, Version,
     gate::{Cause, Guard},
@@ -13,14 +21,6 @@ use tidemill_types::{
 use super::{
     Control, differences,
     topic::{EFFECT_TIMEOUT, check_names, in_request_order, without_owner},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{AppliedTopic, TopicSpec},
-    error::RequestError,
-    limits,
-    metadata::gate,
-    topic_config,
 };
 
 /// Longest wait for owners, ms.

@@ -1,6 +1,12 @@
 //! Decides whether a member can be restarted or removed now (operator rule 11).
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{MemberAction as Action, QuorumStatus as Quorum},
+    error::RequestError,
+    metadata::{live_brokers, live_owner},
+};
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_meta_client::MetaTable;
 use tidemill_proto::v1;
@@ -11,12 +17,6 @@ use tidemill_types::{
 };
 
 use super::Control;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{MemberAction as Action, QuorumStatus as Quorum},
-    error::RequestError,
-    metadata::{live_brokers, live_owner},
-};
 
 /// A voter that lacks more log entries than this has not caught up.
 const MAX_LAG: u64 = 1_000;

@@ -1,6 +1,12 @@
 //! Deletes topics so that they can be restored, and purges them.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{DeletedTopic, DeletionSpec},
+    error::RequestError,
+    names::topic_name,
+};
 use tidemill_types::{
     ErrorCode,
     meta::{
@@ -12,12 +18,6 @@ use tidemill_types::{
 use super::{
     Control,
     topic::{EFFECT_TIMEOUT, check_names, in_request_order},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{DeletedTopic, DeletionSpec},
-    error::RequestError,
-    names::topic_name,
 };
 
 const ACTION: &str = "delete topics";

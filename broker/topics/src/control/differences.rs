@@ -1,8 +1,7 @@
 //! Describes what applying a spec changes.
 
+use tidemill_broker_base::{config::BrokerConfig, topic_config};
 use tidemill_types::{Claim, TopicControl, TopicRecord};
-
-use crate::{config::BrokerConfig, topic_config};
 
 /// Each difference as `field: old -> new`, in order of field.
 pub(super) fn between(

@@ -1,19 +1,19 @@
 //! Lists topics with their claims and tombstones.
 
 use futures::future::BoxFuture;
-use tidemill_types::{
-    TopicConfig,
-    meta::{ControlAnswer, ControlQuery},
-};
-
-use super::{Control, topic::check_names};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe, require_caller},
     api::{TopicPage, TopicQuery},
     error::RequestError,
     names::topic_name,
     topic_config,
 };
+use tidemill_types::{
+    TopicConfig,
+    meta::{ControlAnswer, ControlQuery},
+};
+
+use super::{Control, topic::check_names};
 
 /// Topics on one page.
 const MAX_LIMIT: u32 = 10_000;
@@ -55,7 +55,10 @@ impl Control {
                 .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
                 .map(|(t, c)| {
                     let mut state = self.topic_state(t, c.as_ref(), Some(&table));
-                    if ctx.is_denied(crate::access::Permission::Inspect, Resource::Topic(t.name.as_str())) {
+                    if ctx.is_denied(
+                        tidemill_broker_base::access::Permission::Inspect,
+                        Resource::Topic(t.name.as_str()),
+                    ) {
                         state.config.clear();
                     }
                     state

@@ -12,7 +12,9 @@ mod watch;
 
 use std::sync::Arc;
 
-use crate::{admin::Admin, metadata::Metadata, node::Node};
+use tidemill_broker_base::{metadata::Metadata, node::Node};
+
+use crate::admin::Admin;
 
 /// Applies desired state, and tells the operator what it may do.
 pub struct Control {
@@ -22,7 +24,8 @@ pub struct Control {
 }
 
 impl Control {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, admin: Arc<Admin>) -> Self {
+    /// Creates the part.
+    pub fn new(node: Arc<Node>, metadata: Arc<Metadata>, admin: Arc<Admin>) -> Self {
         Self { node, metadata, admin }
     }
 }

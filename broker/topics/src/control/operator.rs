@@ -1,17 +1,17 @@
 //! The Kubernetes operator's own commands: its epoch, its claims, and restarts that it announces.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+    limits::MAX_CONTROL_ITEMS,
+};
 use tidemill_types::{
     MemberId, MemberRole, OperatorEpoch,
     meta::{ClaimRelease, ControlAction, ControlAnswer, ControlQuery, ControlReply},
 };
 
 use super::Control;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
-    limits::MAX_CONTROL_ITEMS,
-};
 
 impl Control {
     /// Starts a new operator epoch, which fences every earlier operator.

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_base::metadata::live_owner;
 use tidemill_meta_client::MetaTable;
 use tidemill_placement::{Pins, Preference};
 use tidemill_proto::v1::{BrokerPartitions, TopicOwnership};
 use tidemill_types::{MemberRole, TopicRecord};
-
-use crate::metadata::live_owner;
 
 /// Returns `None` while a partition has no owner or is moving to another broker.
 pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Option<TopicOwnership> {

@@ -5,17 +5,17 @@ use std::{
     time::Duration,
 };
 
-use tidemill_meta_client::MetaTable;
-use tidemill_types::{TopicControl, TopicRecord};
-
-use super::Control;
-use crate::{
+use tidemill_broker_base::{
     api::TopicState,
     error::{RequestError, quoted},
     limits::MAX_CONTROL_ITEMS,
     metadata::live_owner,
     topic_config,
 };
+use tidemill_meta_client::MetaTable;
+use tidemill_types::{TopicControl, TopicRecord};
+
+use super::Control;
 
 /// How long a response waits for its change to reach this broker's mirror.
 pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,17 +7,17 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, may_describe, require_caller},
+    api::{TopicEvent as Event, TopicState},
+    error::RequestError,
+};
 use tidemill_meta_client::TopicsEvent;
 use tidemill_types::{Revision, TopicId, meta::Change};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Control;
-use crate::{
-    access::{Permission, RequestContext, Resource, may_describe, require_caller},
-    api::{TopicEvent as Event, TopicState},
-    error::RequestError,
-};
 
 /// Open watches in one process. Only operators use them.
 const MAX_STREAMS: usize = 256;

@@ -1,16 +1,16 @@
 //! Single reads through any broker, for tools that look into a topic without joining a group.
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::OffsetSpec;
-use tidemill_types::{ErrorCode, Offset};
-
-use super::{Fetch, Reads, records};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FetchPartition, FetchRequest, FetchedPartition},
     error::RequestError,
     limits,
 };
+use tidemill_partition_log::OffsetSpec;
+use tidemill_types::{ErrorCode, Offset};
+
+use super::{Fetch, Reads, records};
 
 impl Reads {
     /// Looks up one offset in each of `partitions`. A time after the last record gives the end offset.

@@ -2,17 +2,17 @@
 
 use std::{ops::Range, sync::Arc};
 
-use tidemill_partition_log::{FetchError, Lag, PartitionLog, ReadResult};
-use tidemill_types::{Offset, PartitionId};
-
-use super::{Reads, slow_reads::SlowRead};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{FetchPartition, FetchedPartition, Isolation},
     error::RequestError,
     limits,
     metadata::{LastTopic, Topic},
 };
+use tidemill_partition_log::{FetchError, Lag, PartitionLog, ReadResult};
+use tidemill_types::{Offset, PartitionId};
+
+use super::{Reads, slow_reads::SlowRead};
 
 /// How the partitions of a fetch are read.
 #[derive(Clone, Copy)]

@@ -32,12 +32,12 @@ impl KnownEnds {
 
 impl Reads {
     /// The partitions whose end offsets are cached.
-    pub(crate) fn cached_partitions(&self) -> Vec<PartitionId> {
+    pub fn cached_partitions(&self) -> Vec<PartitionId> {
         self.known_ends.0.lock().keys().copied().collect()
     }
 
     /// Removes the end offset of a deleted partition.
-    pub(crate) fn forget_partition(&self, id: PartitionId) {
+    pub fn forget_partition(&self, id: PartitionId) {
         self.known_ends.0.lock().remove(&id);
     }
 }

@@ -4,15 +4,15 @@
 //! seen. If that record is deleted or hidden, it looks up earlier and earlier times until it finds one, then later ones, and bisects.
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::OffsetSpec;
-
-use super::Reads;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{FoundOffset, OffsetQuery},
     error::RequestError,
     limits,
 };
+use tidemill_partition_log::OffsetSpec;
+
+use super::Reads;
 
 type Found = Result<FoundOffset, RequestError>;
 

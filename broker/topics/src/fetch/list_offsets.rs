@@ -1,15 +1,15 @@
 //! Looks up the earliest offset, the latest one, or one by time.
 
 use futures::{StreamExt, future::BoxFuture, stream};
-use tidemill_partition_log::OffsetSpec;
-
-use super::{Reads, lookups::Lookups};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FoundOffset, OffsetQuery},
     error::RequestError,
     limits,
 };
+use tidemill_partition_log::OffsetSpec;
+
+use super::{Reads, lookups::Lookups};
 
 /// Concurrent lookups; those by time read from bookies.
 const CONCURRENCY: usize = 32;

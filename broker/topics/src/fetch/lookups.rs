@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{api::Isolation, deadline::Deadline};
 use tidemill_partition_log::{FetchError, ListedOffset, OffsetSpec, PartitionLog};
 use tokio::time::{Instant, timeout};
 
 use super::{Reads, slow_reads::no_response};
-use crate::{api::Isolation, deadline::Deadline};
 
 /// The longest that one of several lookups waits for the bucket.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -23,16 +23,20 @@ mod stream;
 
 use std::sync::Arc;
 
+use tidemill_broker_base::{
+    common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+};
+
+pub(crate) use self::redriven::originals;
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
-pub(crate) use self::{
+pub use self::{
     poll::Fetch,
-    redriven::{ORIGINAL_HEADER, group_recipient, original_of, originals},
+    redriven::{ORIGINAL_HEADER, group_recipient, original_of},
 };
 pub use self::{
     rotation::Rotation,
     session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic},
 };
-use crate::{common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Reads records and looks up offsets.
 pub struct Reads {
@@ -45,7 +49,8 @@ pub struct Reads {
 }
 
 impl Reads {
-    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
+    /// Creates the part.
+    pub fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         let slow = SlowReads::new(node.pools().bucket_reads.clone());
         Self { known_ends: KnownEnds::default(), slow, node, metadata, ownership, router }
     }

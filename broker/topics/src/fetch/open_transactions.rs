@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{access::RequestContext, api::Isolation, error::RequestError};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::Reads;
-use crate::{access::RequestContext, api::Isolation, error::RequestError};
 
 /// Long enough for the transactions of a producer that commits continuously.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const POLL: Duration = Duration::from_millis(100);
 impl Reads {
     /// Waits briefly until the last stable offsets have passed every record that was appended before the call. `action`
     /// names the command in the error.
-    pub(crate) async fn wait_for_transactions(
+    pub async fn wait_for_transactions(
         &self,
         ctx: &RequestContext,
         ids: &[PartitionId],

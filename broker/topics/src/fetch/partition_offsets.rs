@@ -3,17 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use tidemill_partition_log::{OffsetSpec, PartitionLog};
-use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
-
-use super::{Reads, lookups::Lookups};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Work},
     api::{FoundOffset, Isolation, OffsetQuery},
     error::RequestError,
     peers::Forwarded,
     routing::{Call, Remote},
 };
+use tidemill_partition_log::{OffsetSpec, PartitionLog};
+use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
+
+use super::{Reads, lookups::Lookups};
 
 /// Timeout for the owners' responses.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,13 +24,13 @@ type Found = Result<Option<Offset>, RequestError>;
 
 impl Reads {
     /// The highest end offset that a lookup has returned for a partition.
-    pub(crate) fn known_end(&self, id: PartitionId) -> Option<Offset> {
+    pub fn known_end(&self, id: PartitionId) -> Option<Offset> {
         self.known_ends.get(id)
     }
 
     /// Returns one offset for each query. A time after the last record gives the end offset. An owner that does not respond
     /// in time gives a retryable error.
-    pub(crate) async fn partition_offsets(
+    pub async fn partition_offsets(
         &self,
         ctx: &RequestContext,
         queries: &[(PartitionId, OffsetSpec)],
@@ -39,7 +39,7 @@ impl Reads {
     }
 
     /// The same with a choice of isolation.
-    pub(crate) async fn partition_offsets_with(
+    pub async fn partition_offsets_with(
         &self,
         ctx: &RequestContext,
         queries: &[(PartitionId, OffsetSpec)],
@@ -72,7 +72,7 @@ impl Reads {
     }
 
     /// The log start and end offsets of each partition.
-    pub(crate) async fn partition_ranges(
+    pub async fn partition_ranges(
         &self,
         ctx: &RequestContext,
         ids: &[PartitionId],

@@ -2,6 +2,7 @@
 
 use std::{ops::Range, sync::Arc};
 
+use tidemill_broker_base::api::Isolation;
 use tidemill_partition_log::{FetchError, Lag, PartitionLog, ReadResult};
 use tidemill_runtime::bulk;
 use tidemill_types::{Epoch, Offset, PartitionId};
@@ -11,7 +12,6 @@ use super::{
     merge::{Savings, merge},
     redriven::remove_redriven,
 };
-use crate::api::Isolation;
 
 /// What a read was asked for. Its result may serve another fetch only if all of this is equal: a mirror, for example, must never
 /// get merged batches.

@@ -7,6 +7,17 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
+use tidemill_broker_base::{
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
+    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
+    deadline::Deadline,
+    error::RequestError,
+    limits,
+    memory::ResponseCharge,
+    metadata::LastTopic,
+    peers::Forwarded,
+    routing::{Call, Remote, Serve},
+};
 use tidemill_partition_log::Lag;
 use tidemill_record::Limits;
 use tidemill_runtime::{bulk, work};
@@ -17,17 +28,6 @@ use super::{
     read::{self, Cutoff},
     records,
     room::Room,
-};
-use crate::{
-    access::{Patience, Permission, ReadTurn, RequestContext, Resource, Work, authorize},
-    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
-    deadline::Deadline,
-    error::RequestError,
-    limits,
-    memory::ResponseCharge,
-    metadata::LastTopic,
-    peers::Forwarded,
-    routing::{Call, Remote, Serve},
 };
 
 /// How often a long poll that already holds data checks whether others need its memory.
@@ -369,7 +369,7 @@ fn data_bytes(partition: &FetchedPartition) -> usize {
 
 /// A fetch at the owner of its partitions.
 /// A caller that reads for a client passes the result through `Reads::hide_redriven`.
-pub(crate) struct Fetch(pub(crate) FetchRequest);
+pub struct Fetch(pub FetchRequest);
 
 impl Call for Fetch {
     type Response = Vec<FetchedPartition>;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use tidemill_broker_base::deadline::Deadline;
 use tidemill_partition_log::{FetchError, Lag, release_removed};
 use tidemill_types::PartitionId;
 
@@ -14,7 +15,6 @@ use super::{
     rotation::{self, READS_PER_RESPONSE, Rotation},
     share, slow_reads,
 };
-use crate::deadline::Deadline;
 
 /// Concurrent reads; catch-up reads wait for bookies.
 const CONCURRENCY: usize = 16;

@@ -1,15 +1,15 @@
 //! Decodes fetched batches for clients without a codec, one batch at a time. It blocks, so it runs on a thread of its own.
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    api::{FetchedPartition, Record},
+    error::RequestError,
+};
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{BatchError, Compression, Limits, records};
 use tidemill_types::Offset;
 
 use super::items::Item;
-use crate::{
-    api::{FetchedPartition, Record},
-    error::RequestError,
-};
 
 /// The decompressed size of a batch that a fetch first reserves memory for. It starts again if a batch needs more.
 pub(super) const USUAL_INFLATE_LIMIT: usize = 4 << 20;

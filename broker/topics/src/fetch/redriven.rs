@@ -5,22 +5,22 @@
 
 use std::ops::Range;
 
+use tidemill_broker_base::api::{FetchedPartition, RedrivenRecord};
 use tidemill_partition_log::StoredBatch;
 use tidemill_queue::{REDRIVE_TO_HEADER, stable_hash};
 use tidemill_record::{BatchHeader, Compression, Limits, Provenance, Record, records};
 use tidemill_types::{GroupName, Offset};
 
 use super::Reads;
-use crate::api::{FetchedPartition, RedrivenRecord};
 
 /// The offset and the time at which a record that was redriven to a group was first published, separated by a space.
-pub(crate) const ORIGINAL_HEADER: &str = "tidemill-original";
+pub const ORIGINAL_HEADER: &str = "tidemill-original";
 
 /// The digits of the largest 64-bit number.
 const MAX_DIGITS: usize = 20;
 
 /// The number that addresses redriven records to a consumer group. No name has a space, so it differs from that of a queue.
-pub(crate) fn group_recipient(group: &str) -> u64 {
+pub fn group_recipient(group: &str) -> u64 {
     stable_hash(format!("group {group}").as_bytes())
 }
 
@@ -55,7 +55,7 @@ fn is_hidden(batch: &StoredBatch, recipient: Option<u64>) -> bool {
 }
 
 /// The offset and the time in a record's [`ORIGINAL_HEADER`]. The caller must know that a broker has written it.
-pub(crate) fn original_of(record: &Record) -> Option<(Offset, i64)> {
+pub fn original_of(record: &Record) -> Option<(Offset, i64)> {
     let header = record.headers.iter().rfind(|h| h.key == ORIGINAL_HEADER.as_bytes())?;
     let (offset, time) = std::str::from_utf8(header.value.as_deref()?).ok()?.split_once(' ')?;
     Some((Offset(offset.parse().ok()?), time.parse().ok()?))
@@ -94,7 +94,7 @@ pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>, recipient: Option<
 
 impl Reads {
     /// Removes the redriven messages from the batches that this broker has fetched for a client, except those for its `group`.
-    pub(crate) fn hide_redriven(&self, found: &mut FetchedPartition, group: Option<&GroupName>) {
+    pub fn hide_redriven(&self, found: &mut FetchedPartition, group: Option<&GroupName>) {
         if found.batches.is_empty() || self.metadata.topic(&found.topic).is_ok_and(|topic| topic.compacted) {
             return;
         }

@@ -1,9 +1,9 @@
 //! How much one fetch may still take: by its own size limit, and by the broker's memory.
 
+use tidemill_broker_base::memory::Charge;
 use tidemill_partition_log::ReadResult;
 
 use super::share;
-use crate::memory::Charge;
 
 pub(super) struct Room {
     /// Bytes that may still go into the response.
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn without_memory_a_fetch_keeps_nothing_and_progresses_after_waiting() {
-        let budget = crate::memory::Pool::fixed(100);
+        let budget = tidemill_broker_base::memory::Pool::fixed(100);
         let (mut first, mut second) =
             (Room::new(1_000, 0, budget.empty(None)), Room::new(1_000, 10, budget.empty(None)));
         first.admit(&mut read(3));

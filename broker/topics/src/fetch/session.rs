@@ -15,17 +15,17 @@ use futures::{
     future::{AbortHandle, BoxFuture, abortable},
     stream::FuturesUnordered,
 };
-use tidemill_partition_log::PartitionLog;
-use tidemill_types::{Epoch, Offset, Revision, TopicId};
-use tokio::time::Instant;
-
-use super::{Reads, items::Item};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{FetchPartition, FetchedPartition, Isolation},
     limits,
     memory::Charge,
 };
+use tidemill_partition_log::PartitionLog;
+use tidemill_types::{Epoch, Offset, Revision, TopicId};
+use tokio::time::Instant;
+
+use super::{Reads, items::Item};
 
 /// Idle partitions are read again after this time, because a log start can move without waking them.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,6 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
+use tidemill_broker_base::memory::{Charge, Pool};
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_types::Offset;
 use tokio::{
@@ -13,7 +14,6 @@ use tokio::{
 };
 
 use super::partition_read::{Found, Outcome, Position};
-use crate::memory::{Charge, Pool};
 
 /// The most reads that run in the background or wait to be picked up.
 const MAX_READS: usize = 4_096;
@@ -182,11 +182,12 @@ pub(super) fn refreshed(outcome: Outcome, log: &PartitionLog, offset: Offset) ->
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::api::Isolation;
     use tidemill_partition_log::StoredBatch;
     use tidemill_types::{Epoch, PartitionId, TopicId};
 
     use super::*;
-    use crate::{api::Isolation, fetch::merge::Savings};
+    use crate::fetch::merge::Savings;
 
     const POSITION: Position = Position {
         partition: PartitionId { topic: TopicId(1), index: 0 },

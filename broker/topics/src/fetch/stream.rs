@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-
-use super::Reads;
-use crate::{
+use tidemill_broker_base::{
     access::{Patience, RequestContext},
     api::{FetchRequest, FetchResponse, FetchStreamRequest, FetchStreamResponse, FetchedPartition, Record},
     deadline::Deadline,
     error::RequestError,
     limits,
 };
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::Reads;
 
 type Requests = BoxStream<'static, Result<FetchStreamRequest, RequestError>>;
 type Responses = mpsc::Sender<Result<FetchStreamResponse, RequestError>>;
@@ -159,11 +159,11 @@ fn size(p: &FetchedPartition) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::api::FetchPartition;
     use tidemill_partition_log::StoredBatch;
     use tidemill_types::Offset;
 
     use super::*;
-    use crate::api::FetchPartition;
 
     fn request(offsets: &[i64]) -> FetchStreamRequest {
         let partition = |(partition, offset): (u32, &i64)| FetchPartition {

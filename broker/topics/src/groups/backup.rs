@@ -3,6 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+    metadata::{Topic, name_of},
+};
 use tidemill_group::{Committed, Effects, Reset};
 use tidemill_types::{
     Epoch, OFFSETS_TOPIC, Offset, PartitionId, TopicId, mirror,
@@ -10,13 +17,6 @@ use tidemill_types::{
 };
 
 use super::{Groups, calls::ExportOffsets, machine::GroupMachine};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    coordinator::handle::Handle,
-    deadline::Deadline,
-    error::RequestError,
-    metadata::{Topic, name_of},
-};
 
 /// Longest wait for a coordinator.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ impl Groups {
     }
 
     /// The committed offsets in `topics` of the groups in a partition of the offsets topic, which this broker must own.
-    pub(crate) async fn offsets_in_topics(
+    pub async fn offsets_in_topics(
         &self,
         ctx: &RequestContext,
         id: PartitionId,
@@ -62,7 +62,7 @@ impl Groups {
     }
 
     /// Stores a group's restored offsets, if this broker coordinates it. A group that already has offsets or members keeps them.
-    pub(crate) async fn store_restored_offsets(&self, saved: &GroupOffsets) -> Result<(), RequestError> {
+    pub async fn store_restored_offsets(&self, saved: &GroupOffsets) -> Result<(), RequestError> {
         let deadline = Deadline::within(TIMEOUT);
         let (topic, id) = self.offsets_partition(&saved.group, deadline).await?;
         let committed = |o: &SavedOffset| {

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, stream::BoxStream};
-use tidemill_group::{Assignment, CommitDone, Leave};
-use tidemill_proto::v1;
-use tidemill_types::{GroupName, Offset, restore::GroupOffsets};
-
-use super::Groups;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{CheckMarks, CommitRequest, PartitionRef, PassedMarks, ResetRequest, SubscribeRequest},
     error::RequestError,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
 };
+use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_proto::v1;
+use tidemill_types::{GroupName, Offset, restore::GroupOffsets};
+
+use super::Groups;
 
 /// The groups that a broker coordinates.
 pub(super) struct ListGroups;

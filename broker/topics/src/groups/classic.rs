@@ -3,6 +3,12 @@
 //! The outer error of a result is about reaching the coordinator, and the inner one is the group's refusal.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    audit::{Change, Outcome},
+    coordinator::handle::Handle,
+    error::RequestError,
+};
 use tidemill_group::{
     Api, Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId,
     Poll,
@@ -12,12 +18,6 @@ use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{Assignor, GroupName, Offset, PartitionId};
 
 use super::{Groups, find::GroupHandle, grants::authorize_subscription, machine::GroupMachine};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
-    audit::{Change, Outcome},
-    coordinator::handle::Handle,
-    error::RequestError,
-};
 
 type GroupResult<T> = Result<Result<T, GroupError>, RequestError>;
 

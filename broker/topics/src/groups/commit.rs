@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use tidemill_group::{Commit, CommitDone, Committed, Coordinator, GroupError, MemberId};
-use tidemill_partition_log::OffsetSpec;
-use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
-
-use super::{Groups, find::group_error};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::{CommitRequest, FetchedOffset, Isolation, PartitionRef},
     error::{RequestError, quoted},
     limits::MAX_GROUP_PARTITIONS,
 };
+use tidemill_group::{Commit, CommitDone, Committed, Coordinator, GroupError, MemberId};
+use tidemill_partition_log::OffsetSpec;
+use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
+
+use super::{Groups, find::group_error};
 
 /// The bytes of metadata in a response for `wanted`, without those of each partition's first occurrence.
 fn repeated_bytes(offsets: &BTreeMap<PartitionId, Committed>, wanted: &[PartitionId]) -> u64 {

@@ -1,6 +1,10 @@
 //! The configuration of a group, which is stored in the metadata quorum.
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+};
 use tidemill_group::PAUSED_SETTING;
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version,
@@ -9,10 +13,6 @@ use tidemill_types::{
 };
 
 use super::Groups;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
-};
 
 fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
     if record.config.mode == GroupMode::Stream {
@@ -29,7 +29,7 @@ fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
 
 impl Groups {
     /// Removes a configuration.
-    pub(crate) async fn delete_group_config(
+    pub async fn delete_group_config(
         &self,
         ctx: &RequestContext,
         name: GroupName,
@@ -40,7 +40,7 @@ impl Groups {
     }
 
     /// Stores a configuration that the caller has authorized and validated. A consumer group keeps its pause.
-    pub(crate) async fn store_group_config(
+    pub async fn store_group_config(
         &self,
         ctx: &RequestContext,
         name: GroupName,
@@ -60,7 +60,7 @@ impl Groups {
         name: &GroupName,
         command: Command,
     ) -> Result<Version, RequestError> {
-        crate::names::check_not_generated(name)?;
+        tidemill_broker_base::names::check_not_generated(name)?;
         let action = format!("configure group {name}");
         match self.metadata.try_propose(ctx, &action, command).await? {
             Ok(Reply::Group(g)) => Ok(g.version),
@@ -93,7 +93,7 @@ impl Groups {
 
     /// Completes `desired` with the timeouts, the retention, the last reset and the opaque settings where it leaves them unset.
     /// Returns the current version, and the result unless that is stored already.
-    pub(crate) async fn merge_group_config(
+    pub async fn merge_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -122,7 +122,7 @@ impl Groups {
     }
 
     /// Removes a group's configuration if it has one.
-    pub(crate) async fn remove_group_config(
+    pub async fn remove_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{deadline::Deadline, error::RequestError};
 use tidemill_group::{Committed, Effects, NotCopied};
 use tidemill_types::{GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{Groups, machine::partition_index};
-use crate::{deadline::Deadline, error::RequestError};
 
 /// For each group, the partitions in which it stays behind the source.
 type Behind = Vec<Vec<(PartitionId, NotCopied)>>;
@@ -16,13 +16,13 @@ type Offsets = Vec<Vec<(PartitionId, i64)>>;
 
 impl Groups {
     /// The partition of the offsets topic that a name hashes to, unless that topic does not exist yet.
-    pub(crate) fn partition_of(&self, group: &GroupName) -> Option<PartitionId> {
+    pub fn partition_of(&self, group: &GroupName) -> Option<PartitionId> {
         let topic = self.metadata.topic(OFFSETS_TOPIC).ok()?;
         Some(PartitionId { topic: topic.id, index: partition_index(group, topic.count) })
     }
 
     /// Copies the offsets of groups that belong to `coordinator`, which this broker owns, in one operation.
-    pub(crate) fn store_copies(
+    pub fn store_copies(
         &self,
         deadline: Deadline,
         coordinator: PartitionId,
@@ -53,7 +53,7 @@ impl Groups {
     }
 
     /// The offsets that groups of `coordinator` have committed here in topics that follow their source.
-    pub(crate) fn own_mirror_offsets(
+    pub fn own_mirror_offsets(
         &self,
         deadline: Deadline,
         coordinator: PartitionId,
@@ -71,7 +71,7 @@ impl Groups {
     }
 
     /// Lets a mirror replace the offsets that the groups of `coordinator` have in these topics.
-    pub(crate) fn flag_offsets(
+    pub fn flag_offsets(
         &self,
         deadline: Deadline,
         coordinator: PartitionId,

@@ -4,18 +4,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
 use tidemill_group::{FailingRecord, GroupState};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Groups, machine::GroupMachine};
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
 
 /// How long a coordinator has to say which groups it still has.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a group would get a record that is redriven to it. Brokers send it to each other, so the order is the format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Reach {
+pub enum Reach {
     /// There is no such group.
     Unknown,
     /// Its members fetch without naming the group, so they would pass over the record.
@@ -35,24 +35,25 @@ impl Reach {
 }
 
 /// The failing records and the counts of dead letters of the groups that this broker coordinates.
-pub(crate) struct DeadLetters<'a> {
+pub struct DeadLetters<'a> {
     groups: &'a Groups,
 }
 
 impl Groups {
-    pub(crate) fn dead_letters(&self) -> DeadLetters<'_> {
+    /// The operations on the groups' dead letters.
+    pub fn dead_letters(&self) -> DeadLetters<'_> {
         DeadLetters { groups: self }
     }
 }
 
 impl DeadLetters<'_> {
     /// The [`Reach`] of a group that this broker coordinates.
-    pub(crate) async fn reach(&self, ctx: &RequestContext, group: &GroupName) -> Result<Reach, RequestError> {
+    pub async fn reach(&self, ctx: &RequestContext, group: &GroupName) -> Result<Reach, RequestError> {
         self.groups.query_group(ctx, group, |c, name| c.group(name).map_or(Reach::Unknown, Reach::of)).await
     }
 
     /// The record on which a group that this broker coordinates fails in a partition, with its last error.
-    pub(crate) async fn failing_record(
+    pub async fn failing_record(
         &self,
         ctx: &RequestContext,
         group: &GroupName,
@@ -72,7 +73,7 @@ impl DeadLetters<'_> {
     }
 
     /// Makes the group's consumers skip its failing record, whose dead letter is written.
-    pub(crate) async fn skip_failing_record(
+    pub async fn skip_failing_record(
         &self,
         ctx: &RequestContext,
         group: &GroupName,
@@ -83,7 +84,7 @@ impl DeadLetters<'_> {
     }
 
     /// Notes that records which were redriven to the group wait before the present ends of these partitions.
-    pub(crate) async fn note_redriven(
+    pub async fn note_redriven(
         &self,
         ctx: &RequestContext,
         group: &GroupName,
@@ -97,7 +98,7 @@ impl DeadLetters<'_> {
     }
 
     /// Counts a dead letter that a group has written to `topic`. It fails unless this broker coordinates the group.
-    pub(crate) async fn count(
+    pub async fn count(
         &self,
         ctx: &RequestContext,
         group: &GroupName,

@@ -1,27 +1,23 @@
-//! Claims, releases and deletes groups at their coordinator. `queues/configs/groups.rs` has the operations that use these steps.
+//! Claims, releases and deletes groups at their coordinator. `broker/queues/src/configs/groups.rs` has the operations that use these steps.
 //!
 //! A group's claim and its applied resets are stored at its coordinator, and its configuration in the quorum. The claim is taken
 //! first and released last, so its holder can repeat whatever fails in between.
 
 use futures::future::BoxFuture;
-use tidemill_group::{Declare, GroupError, Release, Released};
-use tidemill_types::GroupName;
-
-use super::{Groups, find::group_error};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource},
     audit::{Change, Fields},
     error::RequestError,
     metadata::gate::Extent,
 };
+use tidemill_group::{Declare, GroupError, Release, Released};
+use tidemill_types::GroupName;
+
+use super::{Groups, find::group_error};
 
 impl Groups {
     /// Stores an authorized claim and its topics at the coordinator. Returns whether anything changed.
-    pub(crate) async fn claim_group(
-        &self,
-        ctx: &RequestContext,
-        declare: Declare,
-    ) -> Result<bool, RequestError> {
+    pub async fn claim_group(&self, ctx: &RequestContext, declare: Declare) -> Result<bool, RequestError> {
         let group = declare.group.clone();
         let old = self.query_group(ctx, &group, |c, name| c.group(name).map(|g| g.declared.clone())).await?;
         let (old, claimed) = (old.unwrap_or_default(), |claim| Fields::default().with_claim(claim));
@@ -34,11 +30,7 @@ impl Groups {
     }
 
     /// Whether [`Self::claim_group`] would change nothing. The caller may describe the group.
-    pub(crate) async fn is_claimed_as(
-        &self,
-        ctx: &RequestContext,
-        declare: &Declare,
-    ) -> Result<bool, RequestError> {
+    pub async fn is_claimed_as(&self, ctx: &RequestContext, declare: &Declare) -> Result<bool, RequestError> {
         let stored =
             self.query_group(ctx, &declare.group, |c, name| c.group(name).map(|g| g.declared.clone()));
         Ok(stored
@@ -47,7 +39,7 @@ impl Groups {
     }
 
     /// Deletes what the coordinator stores about a group. The caller has authorized it.
-    pub(crate) async fn delete_group_state(
+    pub async fn delete_group_state(
         &self,
         ctx: &RequestContext,
         group: &GroupName,

@@ -3,6 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
+    api::{claim_to_proto, failing_to_proto, failures_to_proto},
+    error::RequestError,
+};
 use tidemill_group::{Declaration, GroupError, GroupState, Summary};
 use tidemill_proto::v1;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt};
@@ -17,11 +22,6 @@ use super::{
     readers::Readers,
     retention::expiring,
     waits::{Place, Wait},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe},
-    api::{claim_to_proto, failing_to_proto, failures_to_proto},
-    error::RequestError,
 };
 
 impl Groups {

@@ -7,26 +7,29 @@ use std::{
 
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::deadline::Deadline;
 use tidemill_types::{GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{Groups, lag::partition_lag, machine::GroupMachine};
-use crate::deadline::Deadline;
 
 /// Timeout for the coordinators, and then again for the end offsets of their groups' partitions.
 const TIMEOUT: Duration = Duration::from_millis(1_250);
 
 /// Brokers send it to each other, so the order of the fields is the format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct GroupFigures {
-    pub(crate) name: GroupName,
-    pub(crate) members: usize,
-    pub(crate) settled: bool,
+pub struct GroupFigures {
+    /// The group's name.
+    pub name: GroupName,
+    /// The number of its members.
+    pub members: usize,
+    /// Whether no rebalance is under way.
+    pub settled: bool,
     /// `None` for a topic with a partition whose owner did not respond.
-    pub(crate) lags: BTreeMap<TopicId, Option<u64>>,
+    pub lags: BTreeMap<TopicId, Option<u64>>,
 }
 
 /// For each group and topic, the number of committed offsets and their sum.
-pub(crate) type CommittedSums = BTreeMap<(GroupName, TopicId), (usize, i64)>;
+pub type CommittedSums = BTreeMap<(GroupName, TopicId), (usize, i64)>;
 
 /// A group without its lags, and the committed offset of each partition that it reads.
 type Tracked = (GroupFigures, Vec<(PartitionId, Option<i64>)>);
@@ -56,7 +59,7 @@ fn committed_sums(machine: &GroupMachine) -> CommittedSums {
 
 impl Groups {
     /// The indexes of the coordinators here that responded, and their groups.
-    pub(crate) fn figures(&self) -> BoxFuture<'_, (Vec<u32>, Vec<GroupFigures>)> {
+    pub fn figures(&self) -> BoxFuture<'_, (Vec<u32>, Vec<GroupFigures>)> {
         Box::pin(async move {
             let mut handles = self.coordinators.all();
             handles.retain(|(_, handle)| handle.is_serving());
@@ -92,7 +95,7 @@ impl Groups {
     }
 
     /// A number that changes whenever a coordinator here stores something, such as a commit.
-    pub(crate) fn stored_records(&self) -> i64 {
+    pub fn stored_records(&self) -> i64 {
         let Some(topic) = self.metadata.topic_id_of(OFFSETS_TOPIC) else { return 0 };
         let serving = self.coordinators.all().into_iter().filter(|(_, handle)| handle.is_serving());
         let logs = serving.filter_map(|(index, _)| self.ownership.owned().log(PartitionId { topic, index }));
@@ -100,7 +103,7 @@ impl Groups {
     }
 
     /// The commits of the groups here. Those of a coordinator that does not respond are left out.
-    pub(crate) fn committed_sums(&self) -> BoxFuture<'_, CommittedSums> {
+    pub fn committed_sums(&self) -> BoxFuture<'_, CommittedSums> {
         Box::pin(async move {
             let (deadline, mut sums) = (Deadline::within(TIMEOUT), CommittedSums::new());
             for (_, handle) in self.coordinators.all() {

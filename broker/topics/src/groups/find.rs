@@ -3,6 +3,15 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::CoordinatorInfo,
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+    metadata::{InternalTopic, Topic, live_owner, name_of},
+    names::address,
+};
 use tidemill_group::{Coordinator, GroupError, Now, Outcome};
 use tidemill_types::{CleanupPolicy, GroupName, OFFSETS_TOPIC, PartitionId};
 
@@ -12,20 +21,12 @@ use super::{
     machine::{GroupMachine, partition_index},
     memory::Payer,
 };
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::CoordinatorInfo,
-    coordinator::handle::Handle,
-    deadline::Deadline,
-    error::RequestError,
-    metadata::{InternalTopic, Topic, live_owner, name_of},
-    names::address,
-};
 
 /// Longest wait for a coordinator to be assigned or loaded.
 pub(super) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) const OFFSETS: InternalTopic = InternalTopic {
+/// The internal topic of the group coordinators.
+pub const OFFSETS: InternalTopic = InternalTopic {
     name: OFFSETS_TOPIC,
     // A new coordinator has to read everything that is not compacted yet.
     roll_bytes: 8 << 20,
@@ -61,12 +62,12 @@ impl Groups {
     }
 
     /// The offsets topic, which is created if necessary, and the partition of it that holds a group.
-    pub(crate) async fn offsets_partition(
+    pub async fn offsets_partition(
         &self,
         group: &GroupName,
         deadline: Deadline,
     ) -> Result<(Topic, PartitionId), RequestError> {
-        crate::names::check_not_generated(group)?;
+        tidemill_broker_base::names::check_not_generated(group)?;
         let topic = self.metadata.get_or_create(&OFFSETS, deadline).await?;
         let id = PartitionId { topic: topic.id, index: partition_index(group, topic.count) };
         Ok((topic, id))

@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe, permits},
+    error::RequestError,
+};
 use tidemill_group::{
     Assignment, GroupState, HandlerReport, Heartbeat, Member, MemberId, NO_TOPICS, scoped_pattern,
     unscoped_pattern,
@@ -12,10 +16,6 @@ use tidemill_types::{
 };
 
 use super::{Groups, find::group_error};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, permits},
-    error::RequestError,
-};
 
 /// Checks `read` on the group and on each named topic, and limits the pattern to the topics that the caller may read.
 pub(super) fn authorize_subscription(
@@ -121,11 +121,12 @@ impl Groups {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{access::test_users::granted, node::test_support::system};
     use tidemill_group::{HandlerFailures, PartitionReport};
     use tidemill_types::TopicId;
 
     use super::*;
-    use crate::{access::test_users::granted, groups::test_support::parts, node::test_support::system};
+    use crate::groups::test_support::parts;
 
     #[tokio::test]
     async fn only_a_reader_of_the_group_sees_the_texts_of_errors() {

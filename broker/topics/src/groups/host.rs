@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{coordinator, metadata::Topic};
 use tidemill_types::OFFSETS_TOPIC;
 use tokio::sync::watch;
 
@@ -11,17 +12,16 @@ use super::{
     memory::GroupMemory,
     view::View,
 };
-use crate::{coordinator, metadata::Topic};
 
 impl Groups {
     /// This broker's coordinators that do not serve, each with the reason.
-    pub(crate) fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
+    pub fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
         self.coordinators.stopped(&self.metadata, &self.ownership, OFFSETS_TOPIC)
     }
 }
 
 /// Runs until the broker stops.
-pub(crate) async fn run(groups: Arc<Groups>) {
+pub async fn run(groups: Arc<Groups>) {
     let mirror = groups.metadata.mirror();
     let mut revisions = mirror.changed();
     let (current, view) = watch::channel(View::of(&mirror.table()));

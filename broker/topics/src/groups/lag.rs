@@ -9,6 +9,9 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    access::RequestContext, api::StuckApplication, deadline::Deadline, metrics::lag::LagLabels,
+};
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt, TopicId};
 
@@ -19,7 +22,6 @@ use super::{
     stalls::Sample,
     waits::{Place, Wait},
 };
-use crate::{access::RequestContext, api::StuckApplication, deadline::Deadline, metrics::lag::LagLabels};
 
 /// How often the metric is updated.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -36,7 +38,7 @@ pub(crate) type TopicLags = BTreeMap<(GroupName, Option<TopicId>), u64>;
 pub(super) type PartitionLags = BTreeMap<GroupName, Vec<(PartitionId, u64)>>;
 
 /// Updates the metric for the groups that this broker coordinates, until it stops.
-pub(crate) async fn watch(groups: Arc<Groups>) {
+pub async fn watch(groups: Arc<Groups>) {
     groups.node.background().task("lag of consumer groups").every(INTERVAL).run(|| update(&groups)).await;
 }
 
@@ -134,7 +136,7 @@ fn update_stalls(
 
 impl Groups {
     /// The groups here that were stuck at the last update of the metric.
-    pub(crate) fn stuck(&self) -> Vec<StuckApplication> {
+    pub fn stuck(&self) -> Vec<StuckApplication> {
         self.stuck.lock().clone()
     }
 
@@ -151,12 +153,12 @@ impl Groups {
     }
 
     /// The lags that were known at the last update of the metric.
-    pub(crate) fn latest_lags(&self) -> TopicLags {
+    pub fn latest_lags(&self) -> TopicLags {
         self.latest_lags.lock().clone()
     }
 
     /// A group's lags at the update before the last one, or at the last one if the group is newer.
-    pub(crate) fn earlier_lags(&self, group: &GroupName) -> Vec<(PartitionId, u64)> {
+    pub fn earlier_lags(&self, group: &GroupName) -> Vec<(PartitionId, u64)> {
         self.partition_lags.lock().iter().find_map(|lags| lags.get(group)).cloned().unwrap_or_default()
     }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    error::RequestError,
+};
 use tidemill_group::GroupError;
 use tidemill_types::{GroupName, Offset, PartitionId, growth::MarkChange, meta::ControlAction};
 
 use super::{Groups, find::group_error, machine::GroupMachine, waits::marked_topics};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    error::RequestError,
-};
 
 impl Groups {
     /// Lifts the marks of each topic in which a group has not passed them, and returns the number of those topics.

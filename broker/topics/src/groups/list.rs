@@ -3,17 +3,17 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
-use tidemill_group::Summary;
-use tidemill_proto::v1;
-use tidemill_types::OFFSETS_TOPIC;
-
-use super::{Groups, calls::ListGroups};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, Resource, may_describe, require_caller},
     api::{assignor_name, claim_to_proto},
     error::RequestError,
     names::address,
 };
+use tidemill_group::Summary;
+use tidemill_proto::v1;
+use tidemill_types::OFFSETS_TOPIC;
+
+use super::{Groups, calls::ListGroups};
 
 /// Timeout for all coordinators together.
 const TIMEOUT: Duration = Duration::from_secs(3);

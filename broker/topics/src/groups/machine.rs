@@ -2,6 +2,15 @@
 
 use std::{collections::BTreeSet, num::NonZeroU32, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    coordinator::{
+        group_records,
+        machine::{Pieces, StateMachine},
+    },
+    limits::MAX_GROUP_PARTITIONS,
+    metadata::KnownLevel,
+    metrics::BrokerMetrics,
+};
 use tidemill_group::{Coordinator, Effects, GroupState, Now, Settings, log::Key};
 use tidemill_meta_client::{Changed, MetaMirror};
 use tidemill_partition_log::{LogContext, StoredBatch};
@@ -14,15 +23,6 @@ use super::{
     memory::{Accounts, GroupMemory},
     owner_zones::Published,
     view::View,
-};
-use crate::{
-    coordinator::{
-        group_records,
-        machine::{Pieces, StateMachine},
-    },
-    limits::MAX_GROUP_PARTITIONS,
-    metadata::KnownLevel,
-    metrics::BrokerMetrics,
 };
 
 /// How often committed offsets are checked for expiry. They are kept for days.

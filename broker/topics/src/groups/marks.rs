@@ -3,16 +3,16 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_types::{GroupName, Offset, PartitionId, TopicId, growth::Growths};
-use tokio::time::Instant;
-
-use super::{Groups, find::group_error};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{CheckMarks, PassedMarks},
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
 };
+use tidemill_types::{GroupName, Offset, PartitionId, TopicId, growth::Growths};
+use tokio::time::Instant;
+
+use super::{Groups, find::group_error};
 
 /// How long a member's report counts for the others.
 const REPORT_LIFETIME: Duration = Duration::from_secs(3);

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+};
 use tidemill_group::{Assignment, Coordinator, Heartbeat, Join, Leave};
 use tidemill_runtime::defaults;
 use tidemill_types::GroupName;
@@ -11,10 +15,6 @@ use super::{
     Groups,
     grants::{authorize_heartbeat, authorize_subscription},
     machine::GroupMachine,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
 };
 
 /// A client's description of itself is cut after this many characters.

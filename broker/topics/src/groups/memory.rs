@@ -9,16 +9,16 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    memory::{Pool, Share},
+};
 use tidemill_group::{Coordinator, Effects, GroupError, GroupState, Outcome, log::Key};
 use tidemill_types::GroupName;
 
 use super::{
     eviction::{self, IdleGroup, Shortage, excess},
     footprint::{Growth, group_bytes},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    memory::{Pool, Share},
 };
 
 /// What a user may hold however little is left, so that others cannot lock it out: about 6,000 offsets or 300 members.
@@ -262,11 +262,11 @@ impl Drop for Accounts {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::{config::BrokerConfig, memory::Memory};
     use tidemill_group::{Commit, Committed, Now};
     use tidemill_types::{PartitionId, TopicId};
 
     use super::*;
-    use crate::{config::BrokerConfig, memory::Memory};
 
     struct Fixture {
         accounts: Accounts,

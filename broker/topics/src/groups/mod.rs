@@ -2,25 +2,25 @@
 
 mod backup;
 pub(crate) mod calls;
-pub(crate) mod classic;
+pub mod classic;
 mod commit;
 mod configure;
 mod copies;
-pub(crate) mod dead_letters;
+pub mod dead_letters;
 mod declare;
 mod describe;
 mod eviction;
-pub(crate) mod figures;
+pub mod figures;
 mod find;
 mod footprint;
 mod grants;
-pub(crate) mod host;
-pub(crate) mod lag;
+pub mod host;
+pub mod lag;
 mod lift;
 mod list;
 mod machine;
 mod marks;
-pub(crate) mod members;
+pub mod members;
 mod memory;
 mod overtaking;
 mod owner_zones;
@@ -29,14 +29,14 @@ mod positions;
 mod readers;
 mod reset;
 mod restoring;
-pub(crate) mod retention;
+pub mod retention;
 mod routed;
 mod staging;
 mod stalls;
 pub(crate) mod start;
 mod subscribe;
-#[cfg(test)]
-pub(crate) mod test_support;
+#[cfg(any(test, feature = "test-util"))]
+pub mod test_support;
 mod usage;
 mod view;
 mod waits;
@@ -44,14 +44,15 @@ mod waits;
 use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    api::StuckApplication, common::Common, coordinator::handle::Coordinators, metadata::Metadata, node::Node,
+    ownership::Ownership, routing::Router,
+};
 use tidemill_types::GroupName;
 
-pub(crate) use self::find::OFFSETS;
+pub use self::find::OFFSETS;
 use self::machine::GroupMachine;
-use crate::{
-    api::StuckApplication, common::Common, coordinator::handle::Coordinators, fetch::Reads,
-    metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
-};
+use crate::fetch::Reads;
 
 /// Consumer groups: their members, their committed offsets and their coordinators on this broker.
 pub struct Groups {
@@ -61,7 +62,8 @@ pub struct Groups {
     router: Arc<Router>,
     reads: Arc<Reads>,
     coordinators: Coordinators<GroupMachine>,
-    pub(crate) restoring: restoring::Restoring,
+    /// The groups that wait for their offsets after a restore.
+    pub restoring: restoring::Restoring,
     latest_lags: Mutex<lag::TopicLags>,
     /// The lags at the last two updates of the metric, the older ones first.
     partition_lags: Mutex<[lag::PartitionLags; 2]>,
@@ -70,14 +72,17 @@ pub struct Groups {
     stuck: Mutex<Vec<StuckApplication>>,
     /// Shared with `retention`, because the description of a group is a sample too.
     losses: Arc<Mutex<overtaking::Losses>>,
-    pub(crate) retention: retention::RetentionWatch,
+    /// The groups that retention is about to overtake, or has overtaken.
+    pub retention: retention::RetentionWatch,
     /// How far the members of groups at a growth's marks have come.
     reports: Mutex<marks::Reports>,
-    pub(crate) waits: waits::Waits,
+    /// The groups that wait at the marks of a growth.
+    pub waits: waits::Waits,
 }
 
 impl Groups {
-    pub(crate) fn new(common: Common, reads: Arc<Reads>, restoring: BTreeSet<GroupName>) -> Self {
+    /// Creates the part. The groups in `restoring` wait for their offsets.
+    pub fn new(common: Common, reads: Arc<Reads>, restoring: BTreeSet<GroupName>) -> Self {
         let losses = Arc::new(Mutex::new(overtaking::Losses::default()));
         let retention = retention::RetentionWatch::new(common.clone(), Arc::clone(&losses));
         let Common { node, metadata, ownership, router } = common;

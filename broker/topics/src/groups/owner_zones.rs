@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_broker_base::metadata::{Metadata, live_owner};
 use tidemill_group::OwnerZones;
 use tidemill_meta_client::MetaTable;
 use tidemill_placement::Zones;
@@ -9,7 +10,6 @@ use tidemill_types::{MemberId, MemberRole};
 use tokio::sync::watch;
 
 use super::Groups;
-use crate::metadata::{Metadata, live_owner};
 
 /// A round visits every partition, so changes are collected for this long.
 const MIN_PAUSE: Duration = Duration::from_secs(1);

@@ -2,14 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource},
+    error::RequestError,
+};
 use tidemill_group::{Effects, GroupError, GroupState, Outcome, PAUSED_SETTING, is_paused};
 use tidemill_types::{ErrorCode, GroupMode, GroupName, Version, give_up::GIVE_UP_LEVEL, meta::Command};
 
 use super::{Groups, find::group_error, machine::GroupMachine};
-use crate::{
-    access::{Permission, RequestContext, Resource},
-    error::RequestError,
-};
 
 /// A broker of an earlier level would ignore the setting.
 const PAUSE_LEVEL: u32 = GIVE_UP_LEVEL;
@@ -24,7 +24,7 @@ impl Groups {
     }
 
     /// Pauses or resumes a consumer group that this broker coordinates. It does not wait for the members.
-    pub(crate) async fn set_paused(
+    pub async fn set_paused(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

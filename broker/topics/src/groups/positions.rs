@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use tidemill_broker_base::{api::JobPosition, deadline::Deadline, error::RequestError};
 use tidemill_types::{GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId};
 
 use super::{Groups, machine::GroupMachine};
-use crate::{api::JobPosition, deadline::Deadline, error::RequestError};
 
 /// A page ends with the position that takes it above about this size.
 const PAGE_BYTES: usize = 256 << 10;
 
 impl Groups {
     /// The next page of positions in `coordinator`, which this broker owns, in order of group and partition. The last is empty.
-    pub(crate) async fn positions_in(
+    pub async fn positions_in(
         &self,
         deadline: Deadline,
         coordinator: PartitionId,

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
-use tidemill_partition_log::OffsetSpec;
-use tidemill_proto::v1;
-use tidemill_types::{GroupName, Offset, PartitionId};
-
-use super::{Groups, find::group_error, lag::partition_lag};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, permits},
     api::{Isolation, PartitionRef, ResetRequest, ResetTarget},
     audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
 };
+use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
+use tidemill_partition_log::OffsetSpec;
+use tidemill_proto::v1;
+use tidemill_types::{GroupName, Offset, PartitionId};
+
+use super::{Groups, find::group_error, lag::partition_lag};
 
 type Offsets = BTreeMap<PartitionId, Committed>;
 /// The new offset of each partition; `None` deletes it.

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::GroupName;
 
-use crate::error::RequestError;
-
 /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
-pub(crate) struct Restoring(Mutex<BTreeSet<GroupName>>);
+pub struct Restoring(Mutex<BTreeSet<GroupName>>);
 
 impl Restoring {
     pub(super) fn new(groups: BTreeSet<GroupName>) -> Self {
@@ -16,7 +15,7 @@ impl Restoring {
     }
 
     /// Fails while a group's restored offsets, or a queue's restored state, are not stored yet.
-    pub(crate) fn check(&self, group: &GroupName) -> Result<(), RequestError> {
+    pub fn check(&self, group: &GroupName) -> Result<(), RequestError> {
         if self.0.lock().contains(group) {
             return Err(RequestError::not_ready("the group's position is being restored"));
         }
@@ -24,12 +23,12 @@ impl Restoring {
     }
 
     /// Whether any group still waits for its restored offsets.
-    pub(crate) fn is_pending(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         !self.0.lock().is_empty()
     }
 
     /// Replaces the set of groups that wait for their restored offsets.
-    pub(crate) fn set(&self, groups: BTreeSet<GroupName>) {
+    pub fn set(&self, groups: BTreeSet<GroupName>) {
         *self.0.lock() = groups;
     }
 }

@@ -9,16 +9,7 @@ use std::{
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream};
 use parking_lot::Mutex;
-use tidemill_types::{GroupName, Offset, PartitionId};
-use tokio::time::Instant;
-
-use super::{
-    Groups,
-    lag::lag,
-    machine::GroupMachine,
-    overtaking::{Losses, MAX_PARTITIONS, Position, Seen},
-};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     common::Common,
     deadline::Deadline,
@@ -29,9 +20,18 @@ use crate::{
     peers::{Forwarded, Service},
     routing::{AnyBroker, Router, Scoped, declare_requests},
 };
+use tidemill_types::{GroupName, Offset, PartitionId};
+use tokio::time::Instant;
+
+use super::{
+    Groups,
+    lag::lag,
+    machine::GroupMachine,
+    overtaking::{Losses, MAX_PARTITIONS, Position, Seen},
+};
 
 /// The first byte of this request among those of [`Service::Statistics`].
-pub(crate) const HORIZONS_TAG: u8 = 125;
+pub const HORIZONS_TAG: u8 = 125;
 /// Timeout for a coordinator, and for the owners of partitions.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Partitions that an owner examines at once.
@@ -44,15 +44,15 @@ type Horizons = BTreeMap<PartitionId, (Offset, Instant)>;
 
 /// A group whose unread records are deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Overtaken {
+pub struct Overtaken {
     /// The records that retention deletes next.
-    pub(crate) expiring: u64,
+    pub expiring: u64,
     /// The deleted records that the group is going to skip.
-    pub(crate) gap: u64,
+    pub gap: u64,
 }
 
 /// What retention has taken from this broker's groups, and what it takes next.
-pub(crate) struct RetentionWatch {
+pub struct RetentionWatch {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,
@@ -131,7 +131,7 @@ impl RetentionWatch {
     }
 
     /// Starts another broker's request, which is encoded after [`HORIZONS_TAG`].
-    pub(crate) fn serve_horizons<'a>(
+    pub fn serve_horizons<'a>(
         &'a self,
         ctx: &'a RequestContext,
         request: &[u8],
@@ -140,7 +140,7 @@ impl RetentionWatch {
     }
 
     /// The groups here that had expiring records or a gap at the last check.
-    pub(crate) fn overtaken(&self) -> BTreeMap<GroupName, Overtaken> {
+    pub fn overtaken(&self) -> BTreeMap<GroupName, Overtaken> {
         self.overtaken.lock().clone()
     }
 
@@ -204,7 +204,8 @@ impl RetentionWatch {
     fn horizon_age(&self, id: PartitionId) -> Duration {
         let table = self.metadata.mirror().table();
         let config = table.topic(id.topic).map(|t| &t.config).filter(|c| c.retention_bytes.is_none());
-        let kept_ms = config.and_then(|c| crate::topic_config::unread_retention_ms(c, self.node.config()));
+        let kept_ms = config
+            .and_then(|c| tidemill_broker_base::topic_config::unread_retention_ms(c, self.node.config()));
         Duration::from_millis(kept_ms.unwrap_or(0) / 100).min(MAX_HORIZON_AGE)
     }
 
@@ -231,7 +232,8 @@ impl RetentionWatch {
         let table = self.metadata.mirror().table();
         table.topic(id.topic).is_some_and(|topic| {
             let age_ms = self.node.now_ms().saturating_sub(topic.created_ms).max(0).unsigned_abs();
-            let kept_ms = crate::topic_config::unread_retention_ms(&topic.config, self.node.config());
+            let kept_ms =
+                tidemill_broker_base::topic_config::unread_retention_ms(&topic.config, self.node.config());
             topic.config.retention_bytes.is_some() || kept_ms.is_some_and(|ms| age_ms >= ms / 2)
         })
     }

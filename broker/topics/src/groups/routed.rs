@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::ResetRequest,
+    error::RequestError,
+    routing::Target,
+};
 use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Groups,
     calls::{Overview, Reset},
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::ResetRequest,
-    error::RequestError,
-    routing::Target,
 };
 
 /// How long a request waits for the offsets topic to be created.

@@ -1,5 +1,8 @@
 //! Offsets in transactions, at the group's coordinator.
 
+use tidemill_broker_base::{
+    access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError,
+};
 use tidemill_group::{Commit, Coordinator, Effects, Enrolment, Outcome};
 use tidemill_transaction::{Marker, Producer};
 use tidemill_types::{ErrorCode, GroupName};
@@ -10,7 +13,6 @@ use super::{
     footprint::StagedCommit,
     machine::GroupMachine,
 };
-use crate::{access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError};
 
 /// Offsets that wait for the transaction coordinator's confirmation. The guard is valid only at the coordinator that gave it.
 pub(crate) struct Staging {

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, permits},
+    api::{FetchedOffset, PartitionRef},
+    error::RequestError,
+};
 use tidemill_group::Committed;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{GroupName, PartitionId, StartAt, TopicId};
 
 use super::Groups;
-use crate::{
-    access::{Permission, RequestContext, Resource, permits},
-    api::{FetchedOffset, PartitionRef},
-    error::RequestError,
-};
 
 pub(crate) fn offset_spec(at: StartAt) -> OffsetSpec {
     match at {

@@ -3,6 +3,13 @@
 use std::sync::Arc;
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{MemberRequest, SubscribeRequest},
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_group::{Assignment, Coordinator, Effects, GroupError, MemberId, Now, Outcome, StreamId};
 use tidemill_types::GroupName;
 use tokio::sync::mpsc;
@@ -15,13 +22,6 @@ use super::{
     grants::authorize_heartbeat,
     machine::GroupMachine,
     members::prepare_join,
-};
-use crate::{
-    access::RequestContext,
-    api::{MemberRequest, SubscribeRequest},
-    coordinator::handle::Handle,
-    deadline::Deadline,
-    error::RequestError,
 };
 
 /// Assignments that wait for one member to read them.

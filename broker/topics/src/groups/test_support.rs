@@ -4,15 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use tidemill_group::{Assignment, CommitDone, Leave};
-use tidemill_ledger::{LedgerClient, LedgerConfig};
-use tidemill_partition_log::{LogContext, PartitionLogConfig, ProduceOutcome};
-use tidemill_proto::v1;
-use tidemill_runtime::{Health, Supervisor};
-use tidemill_types::{ClusterId, GroupName, Offset, PartitionId, restore::GroupOffsets};
-
-use super::Groups;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, OffsetQuery, OwnerStatus, PartitionRef,
@@ -21,7 +13,6 @@ use crate::{
     common::Common,
     config::BrokerConfig,
     error::RequestError,
-    fetch::Reads,
     metadata::Metadata,
     node::test_support::{node, unreachable_quorum},
     ownership::Ownership,
@@ -29,14 +20,26 @@ use crate::{
     quorum::{CurrentSession, QuorumAccess},
     routing::Router,
 };
+use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_ledger::{LedgerClient, LedgerConfig};
+use tidemill_partition_log::{LogContext, PartitionLogConfig, ProduceOutcome};
+use tidemill_proto::v1;
+use tidemill_runtime::{Health, Supervisor};
+use tidemill_types::{ClusterId, GroupName, Offset, PartitionId, restore::GroupOffsets};
+
+use super::Groups;
+use crate::fetch::Reads;
 
 /// The parts of a broker that owns no partition and cannot reach the quorum.
-pub(crate) struct Parts {
-    pub(crate) common: Common,
-    pub(crate) groups: Arc<Groups>,
+pub struct Parts {
+    /// The parts of the base.
+    pub common: Common,
+    /// The consumer groups.
+    pub groups: Arc<Groups>,
 }
 
-pub(crate) fn parts() -> Parts {
+/// Creates the parts with the default configuration.
+pub fn parts() -> Parts {
     let (node, client) = (node(BrokerConfig::default()), unreachable_quorum());
     let quorum = QuorumAccess::start(&client, &Supervisor::new(Health::new()));
     let ledgers = LedgerClient::new(quorum.clone(), LedgerConfig::new(node.cluster_id()));
@@ -79,7 +82,7 @@ impl Peers for NoPeers {
         _: &'a RequestContext,
         address: &'a str,
         _: Option<&'a str>,
-    ) -> futures::future::BoxFuture<'a, crate::peers::Probe> {
+    ) -> futures::future::BoxFuture<'a, tidemill_broker_base::peers::Probe> {
         unreachable!("unexpected probe of {address}")
     }
 
@@ -89,14 +92,14 @@ impl Peers for NoPeers {
         'a;
         list_offsets(Vec<OffsetQuery>) -> Vec<Result<FoundOffset, RequestError>>;
         list_groups() -> v1::ListGroupsResponse;
-        problems() -> Vec<crate::api::Problem>;
+        problems() -> Vec<tidemill_broker_base::api::Problem>;
         group_overview(&'a GroupName) -> v1::DescribeGroupResponse;
         reset_offsets(ResetRequest) -> v1::ResetOffsetsResponse;
         owner_status(&'a str, u32) -> OwnerStatus;
         delete_records(&'a str, u32, Option<Offset>) -> Truncated;
         produce(&'a str, PartitionId, Bytes, u32) -> ProduceOutcome;
-        check_marks(crate::api::CheckMarks) -> crate::api::PassedMarks;
-        producer_outcome(crate::api::OutcomeQuery) -> tidemill_partition_log::BatchOutcome;
+        check_marks(tidemill_broker_base::api::CheckMarks) -> tidemill_broker_base::api::PassedMarks;
+        producer_outcome(tidemill_broker_base::api::OutcomeQuery) -> tidemill_partition_log::BatchOutcome;
         request(Service, Bytes) -> Bytes;
         fetch(FetchRequest) -> Vec<FetchedPartition>;
         subscribe(BoxStream<'static, SubscribeRequest>) -> BoxStream<'static, Result<Assignment, RequestError>>;

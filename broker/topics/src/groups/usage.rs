@@ -2,12 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_group::{Coordinator, Settings};
-use tidemill_partition_log::PartitionLog;
-use tidemill_types::{Epoch, ErrorCode, GroupName};
-
-use super::{Groups, find::COORDINATOR_TIMEOUT};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     coordinator::{
         group_records,
@@ -15,6 +10,11 @@ use crate::{
     },
     error::RequestError,
 };
+use tidemill_group::{Coordinator, Settings};
+use tidemill_partition_log::PartitionLog;
+use tidemill_types::{Epoch, ErrorCode, GroupName};
+
+use super::{Groups, find::COORDINATOR_TIMEOUT};
 
 /// How often a request that waits for the coordinator checks whether the disks are full.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -24,7 +24,7 @@ impl Groups {
     ///
     /// The deletion of a queue or its topic asks this, and must work on full disks. The coordinator may then wait for a write,
     /// so its log is read instead.
-    pub(crate) async fn group_usage(
+    pub async fn group_usage(
         &self,
         ctx: &RequestContext,
         group: &GroupName,

@@ -72,7 +72,7 @@ impl Wait {
 
 /// The groups that waited at the last update of the lag metric, each with the start of its wait and the partitions that held it.
 #[derive(Default)]
-pub(crate) struct Waits(Mutex<BTreeMap<GroupName, (Instant, Vec<PartitionId>)>>);
+pub struct Waits(Mutex<BTreeMap<GroupName, (Instant, Vec<PartitionId>)>>);
 
 impl Waits {
     pub(super) fn replace(&self, current: &BTreeMap<GroupName, Wait>) {
@@ -85,7 +85,7 @@ impl Waits {
     }
 
     /// Each group, how long it has waited, and for which partitions.
-    pub(crate) fn all(&self) -> Vec<(GroupName, Duration, Vec<PartitionId>)> {
+    pub fn all(&self) -> Vec<(GroupName, Duration, Vec<PartitionId>)> {
         let known = self.0.lock();
         known.iter().map(|(group, (since, ids))| (group.clone(), since.elapsed(), ids.clone())).collect()
     }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, Offset};
-
-use super::{Messages, consume::MAX_PARTITIONS, forward, progress, token::Token};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::RefusedPartition,
     error::RequestError,
     routing::{RetryPolicy, with_retry_deadline},
 };
+use tidemill_types::{ErrorCode, Offset};
+
+use super::{Messages, consume::MAX_PARTITIONS, forward, progress, token::Token};
 
 impl Messages {
     /// Commits the offsets in a token from [`Self::consume`], and returns the partitions for which it is stale.

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_group::Committed;
-use tidemill_types::ErrorCode;
-
-use super::{Messages, forward, token::Token};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Decision, EndTransaction, Flow, Producer, TransactionOffsets, TransactionOutcome},
     error::RequestError,
 };
+use tidemill_group::Committed;
+use tidemill_types::ErrorCode;
+
+use super::{Messages, forward, token::Token};
 
 impl Messages {
     /// Adds the offsets in a token from [`Self::consume`] to a transaction, and ends it. The request can be repeated.
     ///
     /// # Errors
-    /// As [`Transactions::end_transaction`](crate::Transactions::end_transaction). `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
+    /// As [`Transactions::end_transaction`](crate::transactions::Transactions::end_transaction). `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
     /// If the group refuses the offsets, or the stream has lost a partition with uncommitted records, the transaction is
     /// aborted, because another member processes the same records.
     pub fn end_transaction_with_token<'a>(

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{CommitRequest, MemberRequest, PartitionRef, SubscribeRequest},
+    error::RequestError,
+};
 use tidemill_group::{Assignment, Committed, Leave};
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
 
 use super::{Messages, token::Token};
-use crate::{
-    access::RequestContext,
-    api::{CommitRequest, MemberRequest, PartitionRef, SubscribeRequest},
-    error::RequestError,
-    groups::calls::{CommitOffsets, LeaveGroup, StableOffsets, Subscribe},
-};
+use crate::groups::calls::{CommitOffsets, LeaveGroup, StableOffsets, Subscribe};
 
 /// Whether the error means that the member is no longer in its group.
 pub(super) fn ends_membership(e: &RequestError) -> bool {

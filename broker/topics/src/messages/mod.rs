@@ -1,14 +1,14 @@
 //! Publishing and consuming through any broker. This broker acts as the client of partition owners and group coordinators,
-//! directly where it is the target itself and through [`Peers`](crate::Peers) otherwise.
+//! directly where it is the target itself and through [`Peers`](tidemill_broker_base::peers::Peers) otherwise.
 
 mod commit;
 mod commit_transaction;
 mod consume;
 mod forward;
 mod progress;
-pub(crate) mod publish;
+pub mod publish;
 mod start_offsets;
-pub(crate) mod submission;
+pub mod submission;
 mod token;
 
 use std::{
@@ -17,21 +17,19 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{memory::Pool, metadata::Metadata, node::Node, routing::Router};
 use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub use self::consume::DeadLetterWriter;
-pub(crate) use self::consume::cursor::Cursor;
+pub use self::consume::cursor::Cursor;
 use self::{
     consume::TRANSFORM_TIMEOUT,
     publish::{ATOMIC_TIMEOUT, Checksums, ContentWriter, Gates, ProducerPool, Turns},
     submission::Submission,
 };
-use crate::{
-    fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node, produce::Writes,
-    routing::Router, transactions::Transactions,
-};
+use crate::{fetch::Reads, groups::Groups, produce::Writes, transactions::Transactions};
 
 /// The Messages service: publishes and consumes on behalf of a client.
 pub struct Messages {
@@ -63,7 +61,8 @@ pub struct Messages {
 }
 
 impl Messages {
-    pub(crate) fn new(
+    /// Creates the part.
+    pub fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
         router: Arc<Router>,

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_types::Offset;
-
-use super::token::{NUMBERS_PER_RESPONSE, Token};
-use crate::{
+use tidemill_broker_base::{
     api::PartitionRef,
     error::{RequestError, quoted},
 };
+use tidemill_types::Offset;
+
+use super::token::{NUMBERS_PER_RESPONSE, Token};
 
 /// The token that commits everything before the `pending` offsets. `named` names the partitions of `token`, except those of
 /// deleted topics.

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+    names::user_topic_name,
+    routing::with_retry_deadline,
+};
 use tidemill_runtime::retry::Backoff;
 use tidemill_types::{Offset, PartitionId, StartAt, TopicId};
 
 use super::Messages;
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    error::RequestError,
-    groups::start::offset_spec,
-    names::user_topic_name,
-    routing::with_retry_deadline,
-};
+use crate::groups::start::offset_spec;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 

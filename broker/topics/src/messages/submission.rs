@@ -4,13 +4,12 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_broker_base::{api::Record, error::RequestError, memory::Charge, metrics::usage::UsageMeter};
 use tidemill_record::{
     BatchBuilder, BatchError, BatchOptions, HEADER_BYTES, HeaderRef, Limits, ProducerFields, Provenance,
 };
 use tidemill_types::{ErrorCode, Offset};
 use tokio::{sync::Notify, time::Instant};
-
-use crate::{api::Record, error::RequestError, memory::Charge, metrics::usage::UsageMeter};
 
 /// What became of one record.
 type Outcome = Result<Option<Offset>, RequestError>;
@@ -50,7 +49,8 @@ pub(super) struct Batch {
     pub(super) routed_over: u32,
 }
 
-pub(crate) fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
+/// The record's headers, in the form that a batch builder takes.
+pub fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
     record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }).collect()
 }
 
@@ -255,9 +255,9 @@ pub(super) fn error_after(error: &RequestError) -> RequestError {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use tidemill_broker_base::api::Header;
 
     use super::*;
-    use crate::api::Header;
 
     const PRODUCER: ProducerFields = ProducerFields { id: 1, epoch: 0, base_sequence: 0 };
     /// Room for three records.

@@ -9,12 +9,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
-
-use crate::{
+use tidemill_broker_base::{
     access::{BINDING_BYTES, Principal},
     error::RequestError,
 };
+use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
 
 const VERSION: u8 = 1;
 const TAG_BYTES: usize = 16;

@@ -3,6 +3,14 @@
 use std::{sync::Arc, time::Instant};
 
 use prometheus_client::metrics::gauge::Gauge;
+use tidemill_broker_base::{
+    access::{RequestContext, Work},
+    api::{Payload, Producer},
+    error::RequestError,
+    metadata::{Topic, UsagePath, growths::outdated, name_of},
+    metrics::usage::{Direction, Place, UsageMeter},
+    tenants::Origin,
+};
 use tidemill_partition_log::{
     PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation,
     producers::{ExpiredProducer, producer_of},
@@ -11,14 +19,6 @@ use tidemill_record::{Batch, Provenance};
 use tidemill_types::{ErrorCode, PartitionId, Subcode};
 
 use super::{Demand, LengthCheck, Writes, batches, encode, pause};
-use crate::{
-    access::{RequestContext, Work},
-    api::{Payload, Producer},
-    error::RequestError,
-    metadata::{Topic, UsagePath, growths::outdated, name_of},
-    metrics::usage::{Direction, Place, UsageMeter},
-    tenants::Origin,
-};
 
 /// What is needed of a write when it finishes, mostly for the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,8 +206,8 @@ impl Writes {
         self.metadata.usage_meter(ctx, Place::Topic(&topic.name), Direction::Written, UsagePath::Direct)
     }
 
-    /// Does for batches that this broker appends to a log itself what [`Append::validate`] does besides its checks.
-    pub(crate) fn prepare_own_batches(&self, topic: &Topic, all: &mut [Batch]) -> Result<(), RequestError> {
+    /// Does for batches that this broker appends to a log itself what `Append::validate` does besides its checks.
+    pub fn prepare_own_batches(&self, topic: &Topic, all: &mut [Batch]) -> Result<(), RequestError> {
         if topic.stamps {
             batches::stamp(all, self.node.clock().realtime_ms())?;
         }
@@ -253,14 +253,14 @@ impl Writes {
     }
 
     /// Fails with `TENANT_LIMIT` if a tenant of the topic is full. Call it for a client's records that a broker will write.
-    pub(crate) fn check_storage(&self, topic: &Topic) -> Result<(), RequestError> {
+    pub fn check_storage(&self, topic: &Topic) -> Result<(), RequestError> {
         self.tenants.check_storage(&topic.name, Origin::Client).inspect_err(|_| {
             self.node.metrics().tenants.refused.inc();
         })
     }
 
     /// Translates an error of the log.
-    pub(crate) fn append_error(&self, topic: &Topic, id: PartitionId, e: &ProduceError) -> RequestError {
+    pub fn append_error(&self, topic: &Topic, id: PartitionId, e: &ProduceError) -> RequestError {
         let error = || RequestError::new(e.code(), format!("append to {}: {e}", name_of(topic, id)));
         match e {
             ProduceError::NotOwner => self.ownership.not_here(topic, id),

@@ -1,10 +1,9 @@
 //! Splits a payload into record batches without copying it, and validates them.
 
 use bytes::Bytes;
+use tidemill_broker_base::{error::RequestError, limits};
 use tidemill_record::{Batch, BatchError, BatchHeader, Limits, batches, check::check_built};
 use tidemill_types::ErrorCode;
-
-use crate::{error::RequestError, limits};
 
 /// Splits and checks a payload. With `keyed` the batches are opened as well, and every record must have a key: a compacted topic
 /// could do nothing with it. The bytes that this decompresses are added to `inflated`.

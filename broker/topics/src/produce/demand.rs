@@ -1,5 +1,12 @@
 //! Finds out what a write asks of the queues that read its topic.
 
+use tidemill_broker_base::{
+    access::{RequestContext, Work},
+    api::Record,
+    deadline::Deadline,
+    error::RequestError,
+    metadata::{Readers, Topic},
+};
 use tidemill_queue::{Options, Overflow};
 use tidemill_record::{Batch, Limits};
 use tidemill_types::GroupName;
@@ -8,17 +15,10 @@ use super::{
     Writes,
     room::{Demand, RoomPermit, Rooms},
 };
-use crate::{
-    access::{RequestContext, Work},
-    api::Record,
-    deadline::Deadline,
-    error::RequestError,
-    metadata::{Readers, Topic},
-};
 
 /// Whether this broker has to check a write against the length limits of queues.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LengthCheck {
+pub enum LengthCheck {
     /// It comes from a client.
     Needed,
     /// A broker has admitted its records, or they are dead letters, which no limit refuses.
@@ -55,13 +55,14 @@ fn non_empty(demands: Vec<(Demand, &Options)>) -> Vec<Demand> {
 }
 
 impl Writes {
-    pub(crate) fn rooms(&self) -> &Rooms {
+    /// What this broker knows about the room in queues with a length limit.
+    pub fn rooms(&self) -> &Rooms {
         &self.rooms
     }
 
     /// Fails with `QUEUE_FULL` if a queue that takes one of the records is full. `except` is a queue that the caller checks
     /// itself. Keep the result until the records are written.
-    pub(crate) async fn admit_records(
+    pub async fn admit_records(
         &self,
         topic: &Topic,
         records: &[Record],

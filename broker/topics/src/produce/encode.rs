@@ -1,10 +1,10 @@
 //! Encodes a client's records as one batch.
 
+use tidemill_broker_base::{access::RequestContext, api::Record, error::RequestError, limits};
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, HeaderRef, Limits};
 use tidemill_types::trace::TraceContext;
 
 use super::trace;
-use crate::{access::RequestContext, api::Record, error::RequestError, limits};
 
 /// [`batch`] with as much of the request's trace context as the batch has room for.
 pub(super) fn traced_batch(
@@ -82,11 +82,11 @@ fn rejected(field: &str, e: &BatchError, max_batch: usize) -> RequestError {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::api::Header;
     use tidemill_record::{check, records};
     use tidemill_types::ErrorCode;
 
     use super::*;
-    use crate::api::Header;
 
     fn record(key: Option<&'static str>, value: &'static str) -> Record {
         let headers = vec![Header { key: "h".into(), value: None }];

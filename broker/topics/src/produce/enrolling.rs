@@ -4,9 +4,8 @@
 use std::collections::{HashMap, VecDeque};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::PartitionId;
-
-use crate::error::RequestError;
 
 /// Generic over the frame, so that the order can be tested without a broker.
 pub(super) struct Enrolling<F> {

@@ -4,15 +4,15 @@ use std::{future::poll_fn, pin::pin, task::Poll};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemill_memory::Prepayment;
-
-use super::{LengthCheck, PendingWrite, Writes};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{Flow, ProduceRequest},
     error::RequestError,
     metadata::LastTopic,
 };
+use tidemill_memory::Prepayment;
+
+use super::{LengthCheck, PendingWrite, Writes};
 
 /// The topic, the grant and the memory that the writes of one request share. It serves one caller only. Drop it once they are
 /// submitted.

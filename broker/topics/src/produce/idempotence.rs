@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
-use tidemill_types::Epoch;
-
-use super::Writes;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, authorize_producer},
     api::{OutcomeQuery, ProducerId},
     error::RequestError,
     producer_ids::next_epoch,
 };
+use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
+use tidemill_types::Epoch;
+
+use super::Writes;
 
 /// Longest wait for an outcome.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);

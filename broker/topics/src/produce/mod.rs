@@ -17,20 +17,23 @@ mod schemas;
 mod stream;
 mod timing;
 mod topic_cache;
-pub(crate) mod trace;
+pub mod trace;
 mod unary;
 
 use std::sync::Arc;
 
-use crate::{
+use tidemill_broker_base::{
     common::Common, metadata::Metadata, node::Node, ownership::Ownership, producer_ids::ProducerIds,
-    routing::Router, schemas::Schemas, tenants::Tenants, transactions::Transactions,
+    routing::Router, schemas::Schemas, tenants::Tenants,
 };
 
-pub(crate) use demand::LengthCheck;
+use crate::transactions::Transactions;
+
+pub use demand::LengthCheck;
 pub use group::WriteGroup;
-pub(crate) use moves::MoveTerms;
-pub(crate) use room::{Demand, Measured, QueueCoordinators, RoomPermit};
+pub use moves::MoveTerms;
+pub(crate) use room::RoomPermit;
+pub use room::{Demand, Measured, QueueCoordinators};
 pub use unary::PendingWrite;
 
 /// Writes records to partitions.
@@ -48,7 +51,8 @@ pub struct Writes {
 }
 
 impl Writes {
-    pub(crate) fn new(
+    /// Creates the part.
+    pub fn new(
         Common { node, metadata, ownership, router }: Common,
         producer_ids: Arc<ProducerIds>,
         transactions: Arc<Transactions>,
@@ -70,7 +74,8 @@ impl Writes {
         }
     }
 
-    pub(crate) fn tenants(&self) -> &Arc<Tenants> {
+    /// The tenants, whose storage limits apply to writes.
+    pub fn tenants(&self) -> &Arc<Tenants> {
         &self.tenants
     }
 }

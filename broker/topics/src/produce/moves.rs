@@ -3,25 +3,25 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use tidemill_partition_log::{BatchOutcome, PartitionLog, ProduceError, Reservation, producers::Sequenced};
-use tidemill_types::{Epoch, ErrorCode, PartitionId};
-
-use super::{LengthCheck, Writes};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{ExpiredProducer, Flow, Payload, ProduceRequest},
     error::RequestError,
     metadata::Topic,
 };
+use tidemill_partition_log::{BatchOutcome, PartitionLog, ProduceError, Reservation, producers::Sequenced};
+use tidemill_types::{Epoch, ErrorCode, PartitionId};
+
+use super::{LengthCheck, Writes};
 
 /// How a move's batch may be written. Brokers send it to each other.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct MoveTerms {
+pub struct MoveTerms {
     /// The only ownership epoch of the target that may write it. Only the current owner remembers that a producer was closed, so
     /// a late request must not reach the next one.
-    pub(crate) epoch: Epoch,
+    pub epoch: Epoch,
     /// Whether deliveries wait for it, so that it may use more of the headroom of full disks.
-    pub(crate) is_urgent: bool,
+    pub is_urgent: bool,
 }
 
 impl MoveTerms {
@@ -46,7 +46,7 @@ impl Writes {
     }
 
     /// Writes a batch to a partition that this broker owns. Length limits and the topic's `max.message.bytes` do not apply.
-    pub(crate) fn write_move<'a>(
+    pub fn write_move<'a>(
         &'a self,
         ctx: &'a RequestContext,
         id: PartitionId,
@@ -71,7 +71,7 @@ impl Writes {
     }
 
     /// Returns whether a partition that this broker owns has the batch. If not, it never will.
-    pub(crate) fn close_move<'a>(
+    pub fn close_move<'a>(
         &'a self,
         ctx: &'a RequestContext,
         id: PartitionId,

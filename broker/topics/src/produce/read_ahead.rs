@@ -5,9 +5,8 @@
 
 use std::collections::VecDeque;
 
+use tidemill_broker_base::{api::ProduceFrame, error::RequestError, memory::Charge};
 use tidemill_runtime::defaults::STREAM_WINDOW;
-
-use crate::{api::ProduceFrame, error::RequestError, memory::Charge};
 
 /// The memory of a frame besides its batches and its topic's name.
 const FRAME_BYTES: usize = 256;
@@ -65,10 +64,10 @@ impl ReadAhead {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::memory::Pool;
     use tidemill_types::{Epoch, ErrorCode};
 
     use super::*;
-    use crate::memory::Pool;
 
     const CREDIT: usize = 64 << 10;
 

@@ -8,11 +8,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tidemill_broker_base::{deadline::Deadline, error::RequestError, full::queue_full};
 use tidemill_queue::{ConsumerRoom, Length, Options, Vacancy};
 use tidemill_types::GroupName;
 use tokio::{sync::watch, time::Instant};
-
-use crate::{deadline::Deadline, error::RequestError, full::queue_full};
 
 /// How long a broker relies on a length that it was told.
 const VALIDITY: Duration = Duration::from_millis(200);
@@ -29,7 +28,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 const WAKE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How writes reach the coordinators of queues, on this broker or another.
-pub(crate) trait QueueCoordinators: Send + Sync {
+pub trait QueueCoordinators: Send + Sync {
     /// What counts against the queue's limits, including every write that had finished before the call.
     fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Measured, RequestError>>;
 
@@ -43,12 +42,13 @@ pub(crate) trait QueueCoordinators: Send + Sync {
 
 /// What the coordinator reports about a queue with a limit. The order of the fields is the format between brokers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Measured {
+pub struct Measured {
     /// What counts against the limits.
-    pub(crate) length: Length,
+    pub length: Length,
+    /// The room that the queue's consumers have.
     // The format leaves it out while it is empty, so it must stay the last field.
     #[serde(skip_serializing_if = "has_no_room", deserialize_with = "no_room_at_the_end")]
-    pub(crate) consumers: ConsumerRoom,
+    pub consumers: ConsumerRoom,
 }
 
 fn has_no_room(consumers: &ConsumerRoom) -> bool {
@@ -60,7 +60,7 @@ fn no_room_at_the_end<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Cons
 }
 
 /// What this broker knows about the room in each queue with a limit.
-pub(crate) struct Rooms {
+pub struct Rooms {
     coordinators: Arc<dyn QueueCoordinators>,
     /// Both are by name and ID, so that a queue inherits nothing from an earlier one with its name.
     rooms: Mutex<BTreeMap<(GroupName, u64), Arc<Room>>>,
@@ -84,7 +84,7 @@ struct Report {
 }
 
 /// Messages that a queue has room for. Keep it until their write has finished.
-pub(crate) struct RoomPermit {
+pub struct RoomPermit {
     room: Arc<Room>,
     length: Length,
 }
@@ -96,19 +96,22 @@ impl Drop for RoomPermit {
 }
 
 /// The messages of one write that a queue takes.
-pub(crate) struct Demand {
-    pub(crate) queue: GroupName,
-    pub(crate) queue_id: u64,
-    pub(crate) limit: Length,
+pub struct Demand {
+    /// The queue's name.
+    pub queue: GroupName,
+    /// The queue's ID.
+    pub queue_id: u64,
+    /// The queue's length limit.
+    pub limit: Length,
     /// The sizes of their bodies.
-    pub(crate) sizes: Vec<u64>,
+    pub sizes: Vec<u64>,
     /// Whether they wait for a delay, so that no consumer can take them now.
-    pub(crate) is_delayed: bool,
+    pub is_delayed: bool,
 }
 
 impl Demand {
     /// A demand without messages.
-    pub(crate) fn of(queue: &GroupName, options: &Options) -> Self {
+    pub fn of(queue: &GroupName, options: &Options) -> Self {
         Self {
             queue: queue.clone(),
             queue_id: options.id,
@@ -154,7 +157,7 @@ impl Rooms {
     }
 
     /// Forgets the queues that get no writes.
-    pub(crate) fn sweep(&self) {
+    pub fn sweep(&self) {
         let now = Instant::now();
         let is_recent =
             |room: &Room| room.report.try_lock().is_ok_and(|report| now < report.valid_until + PAUSE);
@@ -193,7 +196,7 @@ impl Rooms {
 
     /// Returns for each message whether the queue has room for it. If consumers will make room for the later ones, it decides
     /// only about the first ones: write those, and ask again.
-    pub(crate) fn admit_each<'a>(
+    pub fn admit_each<'a>(
         &'a self,
         demand: &'a Demand,
         deadline: Deadline,

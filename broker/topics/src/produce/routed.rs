@@ -1,17 +1,17 @@
 //! Writes a batch on the owner of its partition, whichever broker that is, or asks that owner whether it has a batch.
 
 use bytes::Bytes;
-use tidemill_partition_log::{BatchOutcome, ProduceOutcome, producers::Sequenced};
-use tidemill_types::{Epoch, PartitionId};
-
-use super::{LengthCheck, Writes};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{ExpiredProducer, Flow, OutcomeQuery, Payload, ProduceRequest, ProducerId},
     error::RequestError,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
 };
+use tidemill_partition_log::{BatchOutcome, ProduceOutcome, producers::Sequenced};
+use tidemill_types::{Epoch, PartitionId};
+
+use super::{LengthCheck, Writes};
 
 impl Writes {
     /// This broker must have encoded `batch`. `routed_over` is the number of partitions over which the records were routed by key,

@@ -4,13 +4,15 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext, api::Record, error::RequestError, metadata::Topic, schemas::Input,
+};
 use tidemill_partition_log::{BatchOutcome, PartitionLog, producers::Sequenced};
 use tidemill_record::Batch;
 use tidemill_types::{Subcode, TopicId};
 use tokio::time::Instant;
 
 use super::Writes;
-use crate::{access::RequestContext, api::Record, error::RequestError, metadata::Topic, schemas::Input};
 
 /// Longest wait to learn whether an invalid batch is already stored.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +37,7 @@ impl ViolationLog {
 
 impl Writes {
     /// Checks records that are not encoded yet. `list` is their name in the request.
-    pub(crate) fn check_record_schemas<'a>(
+    pub fn check_record_schemas<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a Topic,

@@ -13,6 +13,14 @@ use futures::{
     future::{BoxFuture, Map},
     stream::{BoxStream, FuturesUnordered},
 };
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Credit, Flow, Payload, ProduceEvent, ProduceFrame},
+    error::RequestError,
+    limits,
+    memory::Charge,
+    metadata::{Topic, name_of},
+};
 use tidemill_partition_log::{
     LogState, PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation,
     producers::ExpiredProducer,
@@ -28,14 +36,6 @@ use super::{
     lane::{Frame, Item, Lane, State},
     read_ahead::ReadAhead,
     topic_cache::TopicCache,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Credit, Flow, Payload, ProduceEvent, ProduceFrame},
-    error::RequestError,
-    limits,
-    memory::Charge,
-    metadata::{Topic, name_of},
 };
 
 /// Responses that wait for the client to read them.

@@ -1,21 +1,21 @@
 //! Refuses a record that the queues of its topic would remove before its delay ends.
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    api::Record,
+    error::RequestError,
+    metadata::{Readers, Topic},
+};
 use tidemill_queue::{DELAY_HEADER, MESSAGE_ID_HEADER, TTL_HEADER, Undeliverable};
 use tidemill_record::{Batch, Limits, Provenance};
 use tidemill_routing::EXCHANGE_HEADER;
 use tidemill_types::ErrorCode;
 
 use super::Writes;
-use crate::{
-    api::Record,
-    error::RequestError,
-    metadata::{Readers, Topic},
-};
 
 impl Writes {
     /// Checks records that are not encoded yet.
-    pub(crate) fn check_record_timing(
+    pub fn check_record_timing(
         &self,
         topic: &Topic,
         records: &[Record],

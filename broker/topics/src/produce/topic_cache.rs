@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
+use tidemill_broker_base::{error::RequestError, metadata::Topic};
 use tidemill_types::Revision;
 
 use super::Writes;
-use crate::{error::RequestError, metadata::Topic};
 
 /// The cache is cleared when it grows beyond this many topics.
 const MAX_TOPICS: usize = 1_024;

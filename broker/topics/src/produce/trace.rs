@@ -1,14 +1,13 @@
 //! Copies a request's trace context into its records. A record that has no room for it is written without it.
 
 use bytes::Bytes;
-use tidemill_record::{BatchBuilder, HEADER_BYTES, HeaderRef, Limits, RESERVED_PREFIX};
-use tidemill_types::trace::TraceContext;
-
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{Header, Record},
     limits,
 };
+use tidemill_record::{BatchBuilder, HEADER_BYTES, HeaderRef, Limits, RESERVED_PREFIX};
+use tidemill_types::trace::TraceContext;
 
 /// A record with more headers gets no further one, which leaves room for those that queues and exchanges add.
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;
@@ -16,7 +15,7 @@ const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;
 const MAX_STATE_COPIES_BYTES: usize = 1 << 20;
 
 /// Adds the trace context of `ctx` to the records that stay within `max_batch` bytes, each as a batch of its own.
-pub(crate) fn add_to_all(ctx: &RequestContext, records: &mut [Record], max_batch: usize) {
+pub fn add_to_all(ctx: &RequestContext, records: &mut [Record], max_batch: usize) {
     let Some(trace) = &ctx.trace else { return };
     let trace = limited(trace, records.len());
     for record in records {
@@ -31,13 +30,13 @@ pub(crate) fn limited(trace: &TraceContext, count: usize) -> TraceContext {
 }
 
 /// The bytes of the context's headers.
-pub(crate) fn size(trace: &TraceContext) -> usize {
+pub fn size(trace: &TraceContext) -> usize {
     let state = trace.state.as_ref().map_or(0, |state| TraceContext::STATE.len() + state.len());
     TraceContext::PARENT.len() + trace.parent.len() + state
 }
 
 /// Adds both headers, or only `traceparent`, or nothing: as much as fits `max_batch`.
-pub(crate) fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) {
+pub fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) {
     let has = |name: &str| record.headers.iter().any(|h| h.key.eq_ignore_ascii_case(name));
     if has(TraceContext::PARENT) {
         return;

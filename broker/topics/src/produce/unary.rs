@@ -6,6 +6,14 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Flow, Payload, ProduceRequest, Produced, Record},
+    deadline::Deadline,
+    error::RequestError,
+    metadata::Topic,
+    metrics::usage::UsageMeter,
+};
 use tidemill_partition_log::{LogState, ProduceHandle};
 use tidemill_record::partition_for_key;
 use tidemill_types::{Epoch, Offset, PartitionId};
@@ -14,14 +22,6 @@ use super::{
     LengthCheck, RoomPermit, WriteGroup, Writes,
     append::{Append, InFlight, Usage},
     moves::MoveTerms,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Flow, Payload, ProduceRequest, Produced, Record},
-    deadline::Deadline,
-    error::RequestError,
-    metadata::Topic,
-    metrics::usage::UsageMeter,
 };
 
 /// Longest wait for this broker to finish taking the partition over.

@@ -1,15 +1,15 @@
 //! The requests between brokers about transactions. `operations.rs` has those for a transaction coordinator.
 
+use tidemill_broker_base::{
+    api::{ProducerDescription, TransactionList},
+    peers::Service,
+    routing::{AnyBroker, GroupCoordinator, Owner, Scoped, declare_requests},
+};
 use tidemill_group::{Commit, Committed, Enrolment, MemberId};
 use tidemill_transaction::{Flow, Marker, Participant, Producer, TransactionalId};
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{Transactions, operations::Enrol, route::call, serve::bounded_wait, topic};
-use crate::{
-    api::{ProducerDescription, TransactionList},
-    peers::Service,
-    routing::{AnyBroker, GroupCoordinator, Owner, Scoped, declare_requests},
-};
 
 declare_requests! {
     service = Service::Transactions, scope_tag = [];

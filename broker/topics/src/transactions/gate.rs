@@ -4,12 +4,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{deadline::Deadline, error::RequestError, metadata::name_of};
 use tidemill_transaction::TRANSACTIONS_TOPIC;
 use tidemill_types::{Epoch, PartitionId};
 use tokio::{sync::watch, time::Instant};
 
 use super::Transactions;
-use crate::{deadline::Deadline, error::RequestError, metadata::name_of};
 
 /// The longest wait for the markers of earlier commits. Later commits wait meanwhile.
 const DRAIN: Duration = Duration::from_secs(1);
@@ -98,10 +98,7 @@ impl Gate {
 impl Transactions {
     /// Pauses commits, and waits until every earlier one has all its markers. Returns the count of commits, and the
     /// coordinators that this is true of.
-    pub(crate) async fn pause_commits(
-        &self,
-        id: u64,
-    ) -> Result<(u64, Vec<(PartitionId, Epoch)>), RequestError> {
+    pub async fn pause_commits(&self, id: u64) -> Result<(u64, Vec<(PartitionId, Epoch)>), RequestError> {
         let deadline = Deadline::within(DRAIN);
         self.gate.pause(id);
         self.gate.drained(deadline).await?;
@@ -119,7 +116,7 @@ impl Transactions {
     }
 
     /// Ends a pause, and returns the count of commits.
-    pub(crate) fn resume_commits(&self, id: u64) -> u64 {
+    pub fn resume_commits(&self, id: u64) -> u64 {
         self.gate.resume(id)
     }
 }

@@ -1,6 +1,14 @@
 //! A request at a transaction coordinator of this broker.
 
 use futures::FutureExt;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, deny, permits},
+    api::TransactionalId,
+    coordinator::handle::Handle,
+    error::{RequestError, quoted},
+    metadata::Topic,
+    producer_ids::in_cluster,
+};
 use tidemill_transaction::{Coordinator, Entry, Now, TransactionError};
 use tidemill_types::{PartitionId, user::ResourceKind};
 
@@ -8,14 +16,6 @@ use super::{
     Transactions,
     machine::{TransactionMachine, now_of},
     serve::bounded_wait,
-};
-use crate::{
-    access::{Permission, RequestContext, Resource, deny, permits},
-    api::TransactionalId,
-    coordinator::handle::Handle,
-    error::{RequestError, quoted},
-    metadata::Topic,
-    producer_ids::in_cluster,
 };
 
 /// The transactional id of an operation, or the producer id that leads to it.
@@ -140,16 +140,16 @@ mod tests {
     use std::{num::NonZeroU32, sync::Arc};
 
     use futures::future::join_all;
+    use tidemill_broker_base::{
+        api::EndTransaction,
+        coordinator::test_support::{NOW, Stepped},
+        node::test_support::system,
+    };
     use tidemill_transaction::{Decision, Flow, Init, Participant, Pressure, Producer, TRANSACTIONS_TOPIC};
     use tidemill_types::TopicId;
 
     use super::*;
-    use crate::{
-        api::EndTransaction,
-        coordinator::test_support::{NOW, Stepped},
-        node::test_support::system,
-        transactions::tests::transactions,
-    };
+    use crate::transactions::tests::transactions;
 
     const COORDINATOR: PartitionId = PartitionId { topic: TopicId(7), index: 0 };
 

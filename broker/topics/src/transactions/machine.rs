@@ -2,14 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_group::Now;
-use tidemill_partition_log::StoredBatch;
-use tidemill_transaction::{Coordinator, Effects, Pressure, Settings, log::Record};
-use tidemill_types::{Offset, PartitionId};
-use tokio::task::JoinSet;
-
-use super::{Transactions, markers};
-use crate::{
+use tidemill_broker_base::{
     access::next_connection,
     coordinator::{
         machine::{Pieces, StateMachine},
@@ -17,6 +10,13 @@ use crate::{
     },
     memory::Charge,
 };
+use tidemill_group::Now;
+use tidemill_partition_log::StoredBatch;
+use tidemill_transaction::{Coordinator, Effects, Pressure, Settings, log::Record};
+use tidemill_types::{Offset, PartitionId};
+use tokio::task::JoinSet;
+
+use super::{Transactions, markers};
 
 /// How often ids are checked for expiry. They are kept for days.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);

@@ -3,16 +3,16 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
-use tidemill_transaction::{Completion, Marker, Participant};
-use tidemill_types::PartitionId;
-
-use super::{Transactions, calls::Markers, machine::now_of};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     deadline::Deadline,
     error::RequestError,
     routing::{BACKOFF, Scoped, Target},
 };
+use tidemill_transaction::{Completion, Marker, Participant};
+use tidemill_types::PartitionId;
+
+use super::{Transactions, calls::Markers, machine::now_of};
 
 /// Timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -24,21 +24,21 @@ mod wire_tests;
 
 use std::sync::Arc;
 
-use tidemill_transaction::TRANSACTIONS_TOPIC;
-
-use self::machine::TransactionMachine;
-pub(crate) use self::topic::TRANSACTIONS;
-use crate::{
+use tidemill_broker_base::{
     access::KnownProducers,
     common::Common,
     coordinator::{self, handle::Coordinators},
-    groups::Groups,
     metadata::{Metadata, Topic},
     node::Node,
     ownership::Ownership,
     producer_ids::ProducerIds,
     routing::Router,
 };
+use tidemill_transaction::TRANSACTIONS_TOPIC;
+
+use self::machine::TransactionMachine;
+pub use self::topic::TRANSACTIONS;
+use crate::groups::Groups;
 
 /// Transactions, and their coordinators on this broker.
 pub struct Transactions {
@@ -54,7 +54,8 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    pub(crate) fn new(
+    /// Creates the part.
+    pub fn new(
         Common { node, metadata, ownership, router }: Common,
         producer_ids: Arc<ProducerIds>,
         groups: Arc<Groups>,
@@ -81,13 +82,13 @@ impl Transactions {
     }
 
     /// This broker's coordinators that do not serve, each with the reason.
-    pub(crate) fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
+    pub fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
         self.coordinators.stopped(&self.metadata, &self.ownership, TRANSACTIONS_TOPIC)
     }
 }
 
 /// Runs until the broker stops.
-pub(crate) async fn run(transactions: Arc<Transactions>) {
+pub async fn run(transactions: Arc<Transactions>) {
     let empty = |_: &Topic, id| TransactionMachine::new(transactions.clone(), id);
     tokio::select! {
         biased;

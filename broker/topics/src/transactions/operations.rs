@@ -1,10 +1,6 @@
 //! The requests to a transaction coordinator, and what each does there.
 
-use tidemill_transaction::{AbortReason, Init, Participant};
-use tidemill_types::{ErrorCode, PartitionId};
-
-use super::{Transactions, local::Local, serve::summary};
-use crate::{
+use tidemill_broker_base::{
     api::{
         EndTransaction, Flow, InitTransactions, Producer, TransactionDescription, TransactionOutcome,
         TransactionalId,
@@ -13,6 +9,10 @@ use crate::{
     peers::Service,
     routing::{Owner, declare_requests},
 };
+use tidemill_transaction::{AbortReason, Init, Participant};
+use tidemill_types::{ErrorCode, PartitionId};
+
+use super::{Transactions, local::Local, serve::summary};
 
 /// The first byte of a request to the coordinator in a partition of the transactions topic.
 pub(super) const TAG: u8 = 0;

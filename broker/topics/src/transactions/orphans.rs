@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{error::RequestError, routing::Scoped};
 use tidemill_partition_log::LogState;
 use tidemill_runtime::retry::Backoff;
 use tidemill_transaction::{Marker, Participant, Producer};
 use tidemill_types::ErrorCode;
 
 use super::{Transactions, markers::own_request, operations::OwesMarker, route::call, topic};
-use crate::{error::RequestError, routing::Scoped};
 
 /// How often open transactions are checked, and the age from which they are.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

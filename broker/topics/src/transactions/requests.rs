@@ -3,18 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use tidemill_partition_log::PartitionLog;
-use tidemill_transaction::Participant;
-use tidemill_types::{ErrorCode, GroupName, PartitionId, user::ResourceKind};
-
-use super::{
-    Transactions,
-    calls::{List, Producers, Stage},
-    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome},
-    route::{call, call_group},
-    topic,
-};
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{
         CoordinatorInfo, EndTransaction, Flow, InitTransactions, PartitionRef, Producer, ProducerDescription,
@@ -27,6 +16,17 @@ use crate::{
     metadata::{live_owner, name_of},
     names::{address, user_topic_name},
     routing::{BACKOFF, Owner, Request, Scoped, with_retry_deadline},
+};
+use tidemill_partition_log::PartitionLog;
+use tidemill_transaction::Participant;
+use tidemill_types::{ErrorCode, GroupName, PartitionId, user::ResourceKind};
+
+use super::{
+    Transactions,
+    calls::{List, Producers, Stage},
+    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome},
+    route::{call, call_group},
+    topic,
 };
 
 /// Longest wait for a coordinator to be assigned, and for all coordinators to list their ids.
@@ -100,7 +100,7 @@ impl Transactions {
     /// Stages offsets, all or none. They become the group's committed offsets if the transaction commits.
     ///
     /// # Errors
-    /// As [`Groups::commit_offsets`](crate::Groups::commit_offsets) and [`Self::end_transaction`].
+    /// As [`Groups::commit_offsets`](crate::groups::Groups::commit_offsets) and [`Self::end_transaction`].
     pub fn commit_transaction_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,

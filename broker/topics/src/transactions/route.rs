@@ -1,9 +1,6 @@
 //! Sends a request to the owner of a partition, on this broker or another, and retries it.
 
-use tidemill_types::{ErrorCode, PartitionId};
-
-use super::Transactions;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     error::RequestError,
     peers::Forwarded,
@@ -12,6 +9,9 @@ use crate::{
         with_retry_deadline,
     },
 };
+use tidemill_types::{ErrorCode, PartitionId};
+
+use super::Transactions;
 
 /// Sends `request` to its target until it gets a final response or the deadline nears.
 pub(super) fn call<'a, R: Request<Part = Transactions, Target = Owner>>(

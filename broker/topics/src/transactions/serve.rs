@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_transaction::Entry;
-use tidemill_types::{Epoch, PartitionId};
-
-use super::{Transactions, calls, machine::TransactionMachine, operations};
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, require_broker},
     api::{
         ProducerDescription, TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionalId,
@@ -19,6 +15,10 @@ use crate::{
     metadata::{Topic, name_of},
     peers::Service,
 };
+use tidemill_transaction::Entry;
+use tidemill_types::{Epoch, PartitionId};
+
+use super::{Transactions, calls, machine::TransactionMachine, operations};
 
 /// Longest wait for a coordinator to load, or for the markers of a transaction.
 const WAIT: Duration = Duration::from_secs(5);

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidemill_transaction::{Marker, Participant, Producer, TRANSACTIONS_TOPIC, TransactionalId};
-use tidemill_types::{ErrorCode, PartitionId, TopicId};
-
-use super::{Transactions, calls::Markers, operations::Describe};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::PartitionRef,
-    groups::test_support::{Parts, parts},
     node::test_support::{system, without_grants},
     producer_ids::ProducerIds,
     routing::test_support::{bytes, response, scoped_bytes},
 };
+use tidemill_transaction::{Marker, Participant, Producer, TRANSACTIONS_TOPIC, TransactionalId};
+use tidemill_types::{ErrorCode, PartitionId, TopicId};
+
+use super::{Transactions, calls::Markers, operations::Describe};
+use crate::groups::test_support::{Parts, parts};
 
 const PRODUCER: Producer = Producer { id: 9, epoch: 2 };
 const PARTITION: PartitionId = PartitionId { topic: TopicId(7), index: 3 };

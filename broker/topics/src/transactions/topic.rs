@@ -1,17 +1,18 @@
 //! The transactions topic, and which of its partitions holds an id.
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    error::RequestError,
+    metadata::{InternalTopic, Topic},
+};
 use tidemill_record::partition_for_key;
 use tidemill_transaction::{Producer, TRANSACTIONS_TOPIC, TransactionalId};
 use tidemill_types::{CleanupPolicy, ErrorCode, PartitionId};
 
 use super::Transactions;
-use crate::{
-    access::RequestContext,
-    error::RequestError,
-    metadata::{InternalTopic, Topic},
-};
 
-pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
+/// The internal topic of the transaction coordinators.
+pub const TRANSACTIONS: InternalTopic = InternalTopic {
     name: TRANSACTIONS_TOPIC,
     // A new coordinator has to read everything that is not compacted yet.
     roll_bytes: 8 << 20,

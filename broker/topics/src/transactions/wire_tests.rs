@@ -3,15 +3,7 @@
 //! A message is the format version 1, and then postcard: an enum starts with the index of its variant, a string or a list with
 //! its length, and an option with 0 or 1. A signed number that is not negative is doubled.
 
-use tidemill_group::Committed;
-use tidemill_transaction::{Marker, Participant};
-use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
-
-use super::{
-    calls::{List, Markers, Producers, Stage},
-    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome, OwesMarker},
-};
-use crate::{
+use tidemill_broker_base::{
     api::{
         AbortReason, Decision, EndTransaction, Flow, InitTransactions, Producer, ProducerDescription,
         TransactionDescription, TransactionOutcome, TransactionState, TransactionalId,
@@ -20,6 +12,14 @@ use crate::{
         Request,
         test_support::{bytes, response, scoped_bytes},
     },
+};
+use tidemill_group::Committed;
+use tidemill_transaction::{Marker, Participant};
+use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
+
+use super::{
+    calls::{List, Markers, Producers, Stage},
+    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome, OwesMarker},
 };
 
 /// Encoded as `18, 4`.

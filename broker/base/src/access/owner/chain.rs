@@ -24,7 +24,8 @@ const MAX_ANSWERS: usize = 16_384;
 
 /// Where a message can be.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Place {
+pub enum Place {
+    /// An exchange.
     Exchange(String),
     /// A topic with the queues that read it, or a temporary queue.
     Topic(String),
@@ -33,7 +34,7 @@ pub(crate) enum Place {
 }
 
 /// The routes of a cluster.
-pub(crate) trait Flows {
+pub trait Flows {
     /// It changes whenever they do.
     fn revision(&self) -> Revision;
 
@@ -102,8 +103,8 @@ struct Answer {
 pub(super) struct Answers(Mutex<HashMap<Question, Answer>>);
 
 impl Owners {
-    /// The result of a [`search`], which is not repeated for each message.
-    pub(crate) fn reaches(
+    /// The result of a `search`, which is not repeated for each message.
+    pub fn reaches(
         &self,
         owner: Owner<'_>,
         user: &KnownUser,
@@ -130,12 +131,12 @@ impl Owners {
     }
 
     /// Makes the next checks search again, unless their answers are for this revision of the routes.
-    pub(crate) fn forget_older_answers(&self, revision: Revision) {
+    pub fn forget_older_answers(&self, revision: Revision) {
         self.answers.0.lock().retain(|_, answer| answer.revision == revision);
     }
 
     /// Whether a check has met an owner who has lost access. Only then can a change of one route stop another.
-    pub(crate) fn has_lost_access(&self) -> bool {
+    pub fn has_lost_access(&self) -> bool {
         !self.answers.0.lock().is_empty()
     }
 }

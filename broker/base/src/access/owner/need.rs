@@ -7,18 +7,21 @@ use crate::access::{Permission, Resource, known_user::KnownUser};
 
 /// One of these permissions on a resource. The first is the access that a route gives, and the others can stand in for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Need<'a>(pub(crate) &'static [Permission], pub(crate) Resource<'a>);
+pub struct Need<'a>(pub &'static [Permission], pub Resource<'a>);
 
 impl<'a> Need<'a> {
-    pub(crate) fn read(resource: Resource<'a>) -> Self {
+    /// The grant to read `resource`.
+    pub fn read(resource: Resource<'a>) -> Self {
         Self(&[Permission::Read], resource)
     }
 
-    pub(crate) fn write(resource: Resource<'a>) -> Self {
+    /// The grant to write `resource`.
+    pub fn write(resource: Resource<'a>) -> Self {
         Self(&[Permission::Write], resource)
     }
 
-    pub(crate) fn write_or_manage(resource: Resource<'a>) -> Self {
+    /// Either the grant to write `resource`, or the grant to manage it.
+    pub fn write_or_manage(resource: Resource<'a>) -> Self {
         Self(&[Permission::Write, Permission::Manage], resource)
     }
 
@@ -79,13 +82,13 @@ impl<'a> Need<'a> {
 
 /// Everything that it takes to set one route up.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Needs<'a> {
+pub struct Needs<'a> {
     /// For taking messages from its sources.
-    pub(crate) sources: &'a [Need<'a>],
+    pub sources: &'a [Need<'a>],
     /// For adding messages to its destinations.
-    pub(crate) destinations: &'a [Need<'a>],
+    pub destinations: &'a [Need<'a>],
     /// For changing the object that stores it.
-    pub(crate) others: &'a [Need<'a>],
+    pub others: &'a [Need<'a>],
 }
 
 fn basis(needs: &[Need<'_>], user: &KnownUser) -> Basis {

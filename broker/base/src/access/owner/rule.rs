@@ -17,15 +17,19 @@ pub(super) const UNKNOWN_TERMS: Terms = Terms { source: Basis::Manage, destinati
 
 /// Why a route moves no messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub enum Stop {
     /// This broker's copy of the users is older than the route, so the owner may have the grants.
     Unknown,
     /// The owner was deleted below feature level 17, or wrote a policy whose dead letters leave its virtual host.
     Deleted {
+        /// The owner's name.
         user: String,
     },
+    /// The owner lacks a grant that the route needs.
     Lacks {
+        /// The owner's name.
         user: String,
+        /// The missing grant.
         grant: String,
     },
 }
@@ -42,7 +46,7 @@ impl fmt::Display for Stop {
 
 impl Stop {
     /// The error is retryable only for [`Self::Unknown`].
-    pub(crate) fn error(&self, route: &dyn fmt::Display) -> RequestError {
+    pub fn error(&self, route: &dyn fmt::Display) -> RequestError {
         let code = if *self == Self::Unknown { ErrorCode::NotReady } else { ErrorCode::PermissionDenied };
         RequestError::new(code, format!("{route} is stopped: {self}"))
     }
@@ -50,7 +54,7 @@ impl Stop {
 
 /// The side of a route on which its owner would use access that it has lost on the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Side {
+pub enum Side {
     /// The owner reads what the route delivers.
     Downstream,
     /// The owner writes what the route takes.
@@ -76,7 +80,7 @@ impl UserTable {
 
 /// The users on whom routes depend.
 #[derive(Default)]
-pub(crate) struct Owners {
+pub struct Owners {
     current: UserTable,
     /// The users when the feature level reached 17.
     pub(in crate::access) at_upgrade: Arc<UserTable>,
@@ -96,23 +100,23 @@ impl Owners {
     }
 
     /// Whether a stored user has ever existed. No route can stop otherwise.
-    pub(crate) fn has_users(&self) -> bool {
+    pub fn has_users(&self) -> bool {
         self.current.version > 0
     }
 
     /// Whether the owner is known to have been deleted.
-    pub(crate) fn is_deleted(&self, owner: &str) -> bool {
+    pub fn is_deleted(&self, owner: &str) -> bool {
         let owner = Owner::parse(owner);
         owner.id.is_some() && self.current.version >= owner.version && self.current.find(owner).is_none()
     }
 
     /// Fails while the route would give its owner access that the owner has lost.
-    pub(crate) fn check(&self, owner: &str, needs: Needs<'_>, reaches: Reaches<'_>) -> Result<(), Stop> {
+    pub fn check(&self, owner: &str, needs: Needs<'_>, reaches: Reaches<'_>) -> Result<(), Stop> {
         self.with_user(owner, |owner, user| self.decide(owner, user, needs, reaches))
     }
 
     /// Fails unless the owner exists and has all these grants.
-    pub(crate) fn check_grants(&self, owner: &str, needs: Needs<'_>) -> Result<(), Stop> {
+    pub fn check_grants(&self, owner: &str, needs: Needs<'_>) -> Result<(), Stop> {
         self.with_user(owner, |owner, user| require_setup(owner, user, needs))
     }
 

@@ -18,16 +18,18 @@ use crate::{
     api::{FetchedPartition, Record},
 };
 
-/// For what was written and then for what was read: the records, and the bytes of each of [`LOCALITIES`].
-pub(crate) type Amounts = [u64; 8];
+/// For what was written and then for what was read: the records, and the bytes of each of `LOCALITIES`.
+pub type Amounts = [u64; 8];
 
 /// The values of the label `locality`.
 pub(super) const LOCALITIES: [&str; 3] = ["same_zone", "cross_zone", "unknown"];
 
 /// Whether clients write or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
+pub enum Direction {
+    /// From a client to the broker.
     Written,
+    /// From the broker to a client.
     Read,
 }
 
@@ -48,7 +50,7 @@ impl Direction {
     }
 
     /// Its half of `amounts`.
-    pub(crate) fn counts(self, amounts: &Amounts) -> TransferCounts {
+    pub fn counts(self, amounts: &Amounts) -> TransferCounts {
         let [records, same_zone, cross_zone_bytes, unknown_zone_bytes] =
             [0, 1, 2, 3].map(|i| amounts[self.start() + i]);
         let bytes = same_zone.saturating_add(cross_zone_bytes).saturating_add(unknown_zone_bytes);
@@ -56,14 +58,15 @@ impl Direction {
     }
 }
 
-pub(crate) fn add_amounts<const N: usize>(sum: &mut [u64; N], amounts: &[u64; N]) {
+/// Adds each amount to its sum, which saturates.
+pub fn add_amounts<const N: usize>(sum: &mut [u64; N], amounts: &[u64; N]) {
     for (sum, amount) in sum.iter_mut().zip(amounts) {
         *sum = sum.saturating_add(*amount);
     }
 }
 
 /// The bytes written and read, by which names are ranked.
-pub(crate) fn all_bytes(amounts: &Amounts) -> u64 {
+pub fn all_bytes(amounts: &Amounts) -> u64 {
     Direction::Written.counts(amounts).bytes.saturating_add(Direction::Read.counts(amounts).bytes)
 }
 
@@ -100,7 +103,7 @@ impl Cells {
 /// Counts the records that one user writes to one partition, or reads from it, and charges the same bytes to the user's quota.
 /// The default does neither.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UsageMeter(Option<Counting>);
+pub struct UsageMeter(Option<Counting>);
 
 #[derive(Clone, Debug)]
 struct Counting {
@@ -121,7 +124,8 @@ impl UsageMeter {
         Self(Some(Counting { direction, locality, cells, payer: user.is_metered().then(|| user.clone()) }))
     }
 
-    pub(crate) fn count(&self, records: u64, bytes: u64) {
+    /// Counts records and their bytes, and charges the bytes to the payer, if there is one.
+    pub fn count(&self, records: u64, bytes: u64) {
         let Some(Counting { direction, locality, cells, payer }) = &self.0 else { return };
         if let Some(payer) = payer {
             payer.charge_records(direction.quota(), bytes);
@@ -138,7 +142,7 @@ impl UsageMeter {
     }
 
     /// Counts single records with the size of their keys, values and headers.
-    pub(crate) fn count_records<'a>(&self, records: impl IntoIterator<Item = &'a Record>) {
+    pub fn count_records<'a>(&self, records: impl IntoIterator<Item = &'a Record>) {
         if self.0.is_none() {
             return;
         }
@@ -151,7 +155,7 @@ impl UsageMeter {
     }
 
     /// Counts whole batches with their stored size. The marker of a transaction has no record.
-    pub(crate) fn count_batches(&self, batches: &[StoredBatch]) {
+    pub fn count_batches(&self, batches: &[StoredBatch]) {
         if self.0.is_none() || batches.is_empty() {
             return;
         }
@@ -174,7 +178,7 @@ impl UsageMeter {
 }
 
 /// The size of a single record.
-pub(crate) fn content_bytes(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[crate::api::Header]) -> u64 {
+pub fn content_bytes(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[crate::api::Header]) -> u64 {
     let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
     let headers: usize = headers.iter().map(|header| header.key.len() + len(header.value.as_deref())).sum();
     (len(key) + len(value) + headers) as u64

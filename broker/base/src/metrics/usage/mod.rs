@@ -18,7 +18,7 @@ use tidemill_ledger::Locality;
 use tidemill_types::tenant::{Tenant, TenantStatus};
 use tokio::time::Instant;
 
-pub(crate) use self::meter::{Amounts, Direction, UsageMeter, add_amounts, all_bytes, content_bytes};
+pub use self::meter::{Amounts, Direction, UsageMeter, add_amounts, all_bytes, content_bytes};
 use self::{
     limited::{LimitedCounters, OTHER},
     meter::Cells,
@@ -34,26 +34,31 @@ const SERIES: u32 = 8;
 const PERIOD: Duration = Duration::from_secs(150);
 
 /// Bytes of one replica on the bookies, and bytes in the bucket.
-pub(crate) type Stored = [u64; 2];
+pub type Stored = [u64; 2];
 
 /// Where records are written or read.
 #[derive(Clone, Copy)]
-pub(crate) enum Place<'a> {
+pub enum Place<'a> {
+    /// The topic with this name.
     Topic(&'a str),
+    /// The temporary queue with this name.
     TemporaryQueue(&'a str),
 }
 
 /// What a name stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Dimension {
+pub enum Dimension {
+    /// A topic.
     Topic,
+    /// A user.
     User,
+    /// A tenant.
     Tenant,
 }
 
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UsageMetrics(Arc<Shared>);
+pub struct UsageMetrics(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
@@ -133,7 +138,8 @@ impl UsageMetrics {
         UsageMeter::new(principal, direction, locality, [place, self.0.users.get(user)])
     }
 
-    pub(crate) fn set_limit(&self, max_series: u32) {
+    /// Limits the number of exported series.
+    pub fn set_limit(&self, max_series: u32) {
         self.0.collected.lock().limit = (max_series / SERIES) as usize;
     }
 
@@ -149,7 +155,7 @@ impl UsageMetrics {
     }
 
     /// Replaces the sizes of the topics, as far as this broker owns their partitions.
-    pub(crate) fn set_stored(&self, mut topics: Vec<(String, Stored)>, unmeasured_partitions: usize) {
+    pub fn set_stored(&self, mut topics: Vec<(String, Stored)>, unmeasured_partitions: usize) {
         let collected = &mut *self.0.collected.lock();
         let sum = |topics: &[(String, Stored)], includes: &dyn Fn(&str) -> bool| {
             let mut sum = Stored::default();
@@ -171,12 +177,7 @@ impl UsageMetrics {
     }
 
     /// Brings the recent amounts up to date, forgets deleted topics and users, and ranks the others when a period has passed.
-    pub(crate) fn sample(
-        &self,
-        now: Instant,
-        has_topic: &dyn Fn(&str) -> bool,
-        has_user: &dyn Fn(&str) -> bool,
-    ) {
+    pub fn sample(&self, now: Instant, has_topic: &dyn Fn(&str) -> bool, has_user: &dyn Fn(&str) -> bool) {
         let collected = &mut *self.0.collected.lock();
         collected.collect(&self.0);
         for (key, amounts) in std::mem::take(&mut collected.since_sample) {
@@ -194,12 +195,12 @@ impl UsageMetrics {
     }
 
     /// The amounts of each name during the [window](super::rates::WINDOW) that ended with the last sample.
-    pub(crate) fn recent(&self, now: Instant) -> BTreeMap<(Dimension, String), Amounts> {
+    pub fn recent(&self, now: Instant) -> BTreeMap<(Dimension, String), Amounts> {
         self.0.collected.lock().recent.sums(now)
     }
 
     /// The amounts of a tenant since the broker started.
-    pub(crate) fn tenant_totals(&self, name: &str) -> Amounts {
+    pub fn tenant_totals(&self, name: &str) -> Amounts {
         let mut collected = self.0.collected.lock();
         collected.collect(&self.0);
         collected.tenants.get(name).copied().unwrap_or_default()

@@ -5,14 +5,14 @@ mod upstream;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-pub(crate) use tidemill_kafka_client::schema_import::Importer;
+pub use tidemill_kafka_client::schema_import::Importer;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     ErrorCode,
     schema::{GLOBAL, ImportStep, MAX_NAME_BYTES, SchemaAction, SchemaPosition},
 };
 
-pub(crate) use self::upstream::Upstream;
+pub use self::upstream::Upstream;
 pub(super) use self::upstream::UpstreamSlot;
 use super::{Result, Schemas, parsing::input_bytes, read::uses, rules, source};
 use crate::{
@@ -61,7 +61,8 @@ impl Schemas {
         })
     }
 
-    pub(crate) fn import_as<'a>(
+    /// Plans the import of `snapshot` for `importer`, and stores it as far as `mode` allows.
+    pub fn import_as<'a>(
         &'a self,
         ctx: &'a RequestContext,
         snapshot: &'a RegistrySnapshot,
@@ -97,7 +98,8 @@ impl Schemas {
         })
     }
 
-    pub(crate) async fn store_steps(&self, ctx: &RequestContext, steps: Vec<ImportStep>) -> Result<()> {
+    /// Stores the steps of an import. Fails with `CONFLICT` if a schema was erased meanwhile.
+    pub async fn store_steps(&self, ctx: &RequestContext, steps: Vec<ImportStep>) -> Result<()> {
         for steps in commands(steps) {
             if !self.replica.store(ctx, &self.replica.cached(), GLOBAL, SchemaAction::Import(steps)).await? {
                 let why = "a schema was erased during the import; repeat it";
@@ -158,12 +160,13 @@ impl Schemas {
         })
     }
 
-    pub(crate) async fn position(&self, ctx: &RequestContext) -> Result<SchemaPosition> {
+    /// The registry's current position.
+    pub async fn position(&self, ctx: &RequestContext) -> Result<SchemaPosition> {
         Ok(self.table(ctx).await?.position())
     }
 
     /// The versions here that `other` does not have.
-    pub(crate) async fn missing_from(
+    pub async fn missing_from(
         &self,
         ctx: &RequestContext,
         other: &RegistrySnapshot,

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// What the registry needs from the mirrors, which are built on it.
-pub(crate) trait Upstream: Send + Sync {
+pub trait Upstream: Send + Sync {
     /// The name of the mirror that follows a registry now.
     fn follower<'a>(&'a self, ctx: &'a RequestContext)
     -> BoxFuture<'a, Result<Option<String>, RequestError>>;
@@ -55,11 +55,13 @@ impl UpstreamSlot {
 }
 
 impl Schemas {
-    pub(crate) fn register_upstream(&self, upstream: Weak<dyn Upstream>) {
+    /// Connects the registry to the mirrors that may follow another one. Only the first call counts.
+    pub fn register_upstream(&self, upstream: Weak<dyn Upstream>) {
         self.replica.upstream.0.get_or_init(|| upstream);
     }
 
-    pub(crate) fn is_cached(&self, which: WhichSchema) -> bool {
+    /// Whether this broker's copy of the registry has a use of the schema.
+    pub fn is_cached(&self, which: WhichSchema) -> bool {
         uses(&self.replica.cached(), which).next().is_some()
     }
 

@@ -5,7 +5,7 @@ mod decode;
 mod rule;
 mod scan;
 pub(super) mod settings;
-#[cfg(test)]
+#[cfg(any(test, feature = "test-util"))]
 mod test_support;
 mod validate;
 
@@ -18,7 +18,7 @@ use tidemill_types::schema::SchemaId;
 use tokio::{sync::Semaphore, time::Instant};
 
 use self::cache::{Cache, Parsed};
-pub(crate) use self::{scan::Input, settings::authorize_subjects};
+pub use self::{scan::Input, settings::authorize_subjects};
 use super::{Schemas, parsing::input_bytes, source};
 use crate::{access::RequestContext, api::schemas::RegistryError, error::RequestError, node::Node};
 

@@ -27,7 +27,8 @@ const ITEM_COST: usize = 16;
 const LOOKUP_COST: usize = 1 << 10;
 
 /// What is written.
-pub(crate) enum Input<'a> {
+pub enum Input<'a> {
+    /// Encoded batches.
     Batches(Cow<'a, [Batch]>),
     /// Records that are not encoded yet, with the name of their list in the request. A single one needs no name.
     Records(Option<&'static str>, Cow<'a, [Record]>),

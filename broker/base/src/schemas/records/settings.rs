@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The users of a topic may read the subjects that it names, so whoever adds another topic's or a shared one must be able to read it.
-pub(crate) fn authorize_subjects(
+pub fn authorize_subjects(
     ctx: &RequestContext,
     metadata: &Metadata,
     topic: &str,

@@ -59,7 +59,8 @@ impl SchemaParser for NoParser {
 }
 
 impl Schemas {
-    pub(crate) fn without_parser(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
+    /// A registry whose parser refuses every schema.
+    pub fn without_parser(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
         Self::new(node, metadata, &NoParser, |_, _| Vec::new())
     }
 }

@@ -62,7 +62,7 @@ fn undecided(topic: &str, cause: &RequestError) -> RequestError {
 impl Schemas {
     /// Checks a client's write against the topic's schemas. A refusal is based on all versions that were registered before the
     /// write `arrived`. It fails with `SCHEMA_VIOLATION`, the error of a malformed batch, or `NOT_WRITTEN`.
-    pub(crate) fn validate_records<'a>(
+    pub fn validate_records<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         topic: &'a Topic,

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline};
 use tidemill_partition_log::tier;
 use tidemill_transaction::TRANSACTIONS_TOPIC;
 use tidemill_types::{
@@ -17,7 +18,6 @@ use super::{
     Recovery,
     steps::{ExportQueues, Hold, Pause, Peer, ReadEnds, Resume, Seal},
 };
-use crate::{access::RequestContext, deadline::Deadline};
 
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 

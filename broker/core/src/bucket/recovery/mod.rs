@@ -13,11 +13,13 @@ mod steps;
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{deadline::Deadline, error::RequestError};
+use tidemill_broker_queues::Machines;
+use tidemill_broker_topics::transactions::Transactions;
 use tidemill_types::ErrorCode;
 use tokio::sync::watch;
 
 use super::{Bucket, Offload};
-use crate::{deadline::Deadline, error::RequestError, queues::Machines, transactions::Transactions};
 
 /// How long a request without a deadline waits for its recovery point.
 const DEFAULT_WAIT: Duration = Duration::from_secs(60);

@@ -2,6 +2,7 @@
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
+use tidemill_broker_base::routing::Target;
 use tidemill_offload::PointKey;
 use tidemill_partition_log::tier;
 use tidemill_runtime::background::Next;
@@ -14,7 +15,7 @@ use super::{
     cut::Ends,
     steps::{HOLD_LEASE, Hold, Peer, Release, Status},
 };
-use crate::{bucket::Bucket, routing::Target};
+use crate::bucket::Bucket;
 
 /// Longest time between two looks at the recovery point.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);

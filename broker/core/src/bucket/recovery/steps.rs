@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
-use tidemill_types::{Epoch, GroupName, PartitionId, recovery::PartitionEnd};
-
-use super::Recovery;
-use crate::{
+use tidemill_broker_base::{
     access::{RequestContext, require_broker},
-    bucket::{Bucket, Offload, unchanged::Confirmation},
     deadline::Deadline,
     error::RequestError,
     metadata::live_brokers,
     names::address,
     peers::Service,
-    queues::machines::backup::QueuePage,
     routing::{AnyBroker, Owner, Request, Scoped, Target, declare_requests},
 };
+use tidemill_broker_queues::machines::backup::QueuePage;
+use tidemill_types::{Epoch, GroupName, PartitionId, recovery::PartitionEnd};
+
+use super::Recovery;
+use crate::bucket::{Bucket, Offload, unchanged::Confirmation};
 
 /// Timeout of one step.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -174,10 +174,10 @@ impl Recovery {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::routing::test_support::{bytes, response};
     use tidemill_types::{Offset, TopicId};
 
     use super::*;
-    use crate::routing::test_support::{bytes, response};
 
     const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
 

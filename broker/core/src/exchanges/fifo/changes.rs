@@ -1,12 +1,12 @@
 //! The records of the journal. Each has no key, and its value is a version and one [`Change`] in postcard.
 
+use tidemill_broker_base::{coordinator::machine::Effects, limits};
 use tidemill_fifo::{Change, FifoTopic};
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::Offset;
 
 use super::message::Journaled;
-use crate::{coordinator::machine::Effects, limits};
 
 const VERSION: u8 = 1;
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
@@ -75,15 +75,15 @@ impl Effects for Changes {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_fifo::{Journal, Original};
-    use uuid::Uuid;
-
-    use super::*;
-    use crate::api::{
+    use tidemill_broker_base::api::{
         Record,
         exchanges::Deduplication,
         fifo::{FifoEnvelope, FifoMessage},
     };
+    use tidemill_fifo::{Journal, Original};
+    use uuid::Uuid;
+
+    use super::*;
 
     #[test]
     fn the_stored_form_is_stable() {

@@ -4,6 +4,12 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, try_join};
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::exchanges::{PublishEvent, PublishOutcome, RoutedMessage},
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_runtime::retry::Backoff;
 use tidemill_types::ErrorCode;
 use tokio::{sync::mpsc, time::Instant};
@@ -12,13 +18,7 @@ use super::{
     message::{add_envelope, routed},
     owed::Owed,
 };
-use crate::{
-    access::RequestContext,
-    api::exchanges::{PublishEvent, PublishOutcome, RoutedMessage},
-    deadline::Deadline,
-    error::RequestError,
-    exchanges::{Exchanges, PublishEvents, Publisher},
-};
+use crate::exchanges::{Exchanges, PublishEvents, Publisher};
 
 /// An attempt repeats the whole backlog, and lanes retry single copies, so these delays are longer than those of a request.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));

@@ -6,6 +6,12 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{
+    api::fifo::{FifoMessage, FifoReceipt},
+    coordinator::machine::{Pieces, StateMachine},
+    error::RequestError,
+    memory::Share,
+};
 use tidemill_fifo::{Change, Cursor, FifoTopic, ID_BYTES, Journal, Message, Pending};
 use tidemill_group::Now;
 use tidemill_partition_log::StoredBatch;
@@ -21,13 +27,7 @@ use super::{
     message::Journaled,
     owed::{Owed, Report},
 };
-use crate::{
-    api::fifo::{FifoMessage, FifoReceipt},
-    coordinator::machine::{Pieces, StateMachine},
-    error::RequestError,
-    exchanges::Exchanges,
-    memory::Share,
-};
+use crate::exchanges::Exchanges;
 
 /// The most undelivered bytes of one topic, so that a topic with an unavailable queue leaves room for the others.
 const MAX_BACKLOG_BYTES: usize = 16 << 20;

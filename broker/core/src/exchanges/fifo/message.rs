@@ -7,23 +7,22 @@ use std::{
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidemill_fifo::{Entry, FifoTopic, Message};
-use tidemill_routing::SUBSCRIPTION_ARGUMENT;
-use tidemill_types::Settings;
-use uuid::Uuid;
-
-use crate::{
+use tidemill_broker_base::{
     api::{
         Record,
         exchanges::{CopyHook, Deduplication, PublishTarget, RoutedMessage},
         fifo::{FifoEnvelope, FifoMessage, fifo_sequence_number},
     },
     metrics::usage::content_bytes,
-    queues::{
-        FIFO_WINDOW_MS, RESERVED_PREFIX,
-        sends::{copies::Target, once},
-    },
 };
+use tidemill_broker_queues::{
+    FIFO_WINDOW_MS, RESERVED_PREFIX,
+    sends::{copies::Target, once},
+};
+use tidemill_fifo::{Entry, FifoTopic, Message};
+use tidemill_routing::SUBSCRIPTION_ARGUMENT;
+use tidemill_types::Settings;
+use uuid::Uuid;
 
 /// Covers the fixed fields of a message, and the names and IDs, which have limits.
 const ENTRY_BYTES: usize = 1_536;

@@ -16,6 +16,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Quota, RequestContext},
+    api::fifo::{FIFO_TOPIC_ID, FifoMessage, FifoReceipt},
+    coordinator,
+    error::RequestError,
+    limits,
+    metadata::{InternalTopic, Topic, name_of},
+    peers::Service,
+    routing::{
+        Doubt, FullDisks, LastPause, Owner, RetryPolicy, Scoped, declare_requests, with_retry_deadline,
+    },
+};
+use tidemill_broker_queues::{TO_FIFO_TOPIC, sends::once};
 use tidemill_fifo::FifoTopic;
 use tidemill_record::partition_for_key;
 use tidemill_types::{
@@ -24,19 +37,6 @@ use tidemill_types::{
 
 pub(super) use self::{machine::FifoMachine, owed::Owed};
 use super::{Exchanges, unknown_exchange};
-use crate::{
-    access::{Quota, RequestContext},
-    api::fifo::{FIFO_TOPIC_ID, FifoMessage, FifoReceipt},
-    coordinator,
-    error::RequestError,
-    limits,
-    metadata::{InternalTopic, Topic, name_of},
-    peers::Service,
-    queues::{TO_FIFO_TOPIC, sends::once},
-    routing::{
-        Doubt, FullDisks, LastPause, Owner, RetryPolicy, Scoped, declare_requests, with_retry_deadline,
-    },
-};
 
 /// The most bytes of one request's messages, with their envelopes. Each message must fit one entry of the journal.
 const MAX_REQUEST_BYTES: usize = limits::MAX_PRODUCE_BYTES - (256 << 10);

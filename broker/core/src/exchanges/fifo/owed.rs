@@ -3,12 +3,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::error::RequestError;
+use tidemill_broker_queues::sends::once::Position;
 use tidemill_fifo::{Entry, FifoTopic, Pending};
 use tidemill_types::{PartitionId, exchange::Destination};
 use tokio::sync::{mpsc, oneshot};
 
 use super::message::Journaled;
-use crate::{error::RequestError, queues::sends::once::Position};
 
 /// What the journal must record about the topic's message with this sequence.
 pub(super) enum Report {

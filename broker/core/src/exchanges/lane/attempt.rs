@@ -1,23 +1,19 @@
 //! Builds the records of a batch, and writes them once.
 
+use tidemill_broker_base::{
+    access::RequestContext, api::Record, deadline::Deadline, error::RequestError,
+    names::is_generated_queue_name, routing::leaves_doubt,
+};
+use tidemill_broker_queues::sends::{
+    copies::{Sink, Writer},
+    implicit, once,
+};
+use tidemill_broker_topics::produce::trace;
 use tidemill_types::{ErrorCode, exchange::Destination};
 use tokio::time::Instant;
 
 use super::{Lanes, WRITE_TIMEOUT, Waiting};
-use crate::{
-    access::RequestContext,
-    api::Record,
-    deadline::Deadline,
-    error::RequestError,
-    exchanges::progress::CopyResult,
-    names::is_generated_queue_name,
-    produce::trace,
-    queues::sends::{
-        copies::{Sink, Writer},
-        implicit, once,
-    },
-    routing::leaves_doubt,
-};
+use crate::exchanges::progress::CopyResult;
 
 impl Lanes {
     pub(super) async fn attempt(

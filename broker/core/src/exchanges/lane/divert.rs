@@ -6,16 +6,12 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
+use tidemill_broker_queues::sends::copies::Target;
 use tidemill_types::{ErrorCode, exchange::Destination};
 
 use super::{Lanes, WRITE_TIMEOUT, Waiting, is_missing};
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    exchanges::{progress::CopyResult, retry::is_refusal},
-    queues::sends::copies::Target,
-};
+use crate::exchanges::{progress::CopyResult, retry::is_refusal};
 
 /// The result of a copy that cannot be diverted yet. It is never skipped, so its lane repeats it.
 fn postponed(why: &RequestError) -> CopyResult {

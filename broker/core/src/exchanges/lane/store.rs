@@ -5,22 +5,18 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+use tidemill_broker_base::{
+    access::RequestContext, deadline::Deadline, error::RequestError, full::Full, names::without_secret,
+    routing::BACKOFF,
+};
+use tidemill_broker_queues::sends::copies::Target;
 use tidemill_queue::{GeneratedName, Sharing};
 use tidemill_types::{BookieState, ErrorCode, MemberRole, exchange::Destination};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{LINGER, Lanes, WRITE_TIMEOUT, Waiting, divert, is_missing};
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    exchanges::{BLOCKED_AFTER, retry::Sender},
-    full::Full,
-    names::without_secret,
-    queues::sends::copies::Target,
-    routing::BACKOFF,
-};
+use crate::exchanges::{BLOCKED_AFTER, retry::Sender};
 
 fn is_reply_queue(destination: &Destination) -> bool {
     GeneratedName::parse(destination.name()).is_some_and(|parts| parts.sharing == Sharing::Reply)

@@ -12,12 +12,9 @@ use futures::{
     future::{BoxFuture, ok},
     stream,
 };
+use tidemill_broker_base::{error::RequestError, memory::Charge};
 
-use crate::{
-    error::RequestError,
-    listener::{Session, SessionMemory},
-    memory::Charge,
-};
+use crate::listener::{Session, SessionMemory};
 
 /// A body up to this size is not charged, because it is smaller than the buffers of its connection.
 pub const UNCHARGED_BYTES: usize = 16 << 10;

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 
 use axum::http::{HeaderMap, HeaderValue, Method, header, request::Parts, uri::Authority};
+use tidemill_broker_base::{
+    config::{BrokerConfig, parse_endpoint},
+    error::{RequestError, quoted},
+};
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
 
-use crate::{
-    config::{BrokerConfig, parse_endpoint},
-    error::{RequestError, quoted},
-    listener::Session,
-};
+use crate::listener::Session;
 
 const FETCH_SITE: &str = "sec-fetch-site";
 /// Nobody can register a public name under these.

@@ -7,14 +7,16 @@ use axum::{
     http::{HeaderValue, Request, Response, StatusCode, header, request::Parts},
 };
 use futures::{FutureExt, future::BoxFuture};
+use tidemill_broker_base::{
+    access::{ListenerName, RequestContext},
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_runtime::net::{self, http1, tls::Protocol};
 
 use super::{Parameters, finish, origin::is_from_web_page};
 use crate::{
-    access::{ListenerName, RequestContext},
     broker::Broker,
-    deadline::Deadline,
-    error::RequestError,
     fronts::FrontContext,
     listener::{
         self, Admitted, Authentication, Listener, Meter, OnAbort, Operation, Policy, QuotaPolicy, Session,

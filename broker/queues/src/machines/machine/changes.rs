@@ -1,24 +1,25 @@
 //! What operations on queues have changed, and how that is stored.
 
+use tidemill_broker_base::coordinator::machine::Effects;
 use tidemill_queue::Record;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression};
 use tidemill_types::GroupName;
 
 use super::{BATCH_BYTES, LIMITS};
-use crate::{coordinator::machine::Effects, queues::machines::reports::Report};
+use crate::machines::reports::Report;
 
 /// Records to append, the queues whose waiting requests must be checked, and reports for other parts.
 #[derive(Default)]
 pub(crate) struct Changes {
-    pub(in crate::queues) records: Vec<Record>,
-    pub(in crate::queues) touched: Vec<GroupName>,
+    pub(crate) records: Vec<Record>,
+    pub(crate) touched: Vec<GroupName>,
     /// They are passed on once the records are durable.
-    pub(in crate::queues) reports: Vec<(GroupName, Report)>,
+    pub(crate) reports: Vec<(GroupName, Report)>,
 }
 
 impl Changes {
     /// Those of an operation on one queue.
-    pub(in crate::queues) fn of(records: Vec<Record>, queue: GroupName) -> Self {
+    pub(crate) fn of(records: Vec<Record>, queue: GroupName) -> Self {
         Self { records, touched: vec![queue], reports: Vec::new() }
     }
 }

@@ -10,7 +10,7 @@ use tidemill_queue::{Now, Options, RETIRED};
 use tidemill_types::{GroupName, PartitionId, Revision};
 
 use super::{Changes, QueueMachine};
-use crate::queues::{
+use crate::{
     catalog::definition::{has_protected_topic, is_queue, topic_names},
     machines::inherit::{Inherited, inherit},
 };
@@ -26,7 +26,7 @@ enum Departure {
 
 impl QueueMachine {
     /// [`Self::reconcile`], which includes this queue in any case.
-    pub(in crate::queues) fn recheck(&mut self, name: &GroupName) -> Changes {
+    pub(crate) fn recheck(&mut self, name: &GroupName) -> Changes {
         self.unchecked.insert(name.clone());
         self.reconcile()
     }
@@ -92,7 +92,7 @@ impl QueueMachine {
 
     /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
     /// with its name. A queue that continues keeps their counts.
-    pub(in crate::queues) fn reconcile(&mut self) -> Changes {
+    pub(crate) fn reconcile(&mut self) -> Changes {
         let metadata = self.metadata.clone();
         let table = metadata.mirror().table();
         let (revision, changed) =

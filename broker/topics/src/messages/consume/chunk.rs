@@ -3,17 +3,16 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use tidemill_partition_log::{Gap, StoredBatch};
-use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Provenance, Records, check::intact};
-use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter};
-
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{ConsumedPartition, Header, Record, RedrivenRecord},
     error::RequestError,
     metadata::{Metadata, UsagePath},
     metrics::usage::{Direction, Place, UsageMeter},
 };
+use tidemill_partition_log::{Gap, StoredBatch};
+use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Provenance, Records, check::intact};
+use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter};
 
 /// What a record or a gap counts for besides its contents. More than its fields take in any encoding of a response.
 pub(super) const RECORD_OVERHEAD: usize = 64;

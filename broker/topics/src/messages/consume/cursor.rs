@@ -3,6 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, OffsetSpec, Record, StreamStart},
+    deadline::Deadline,
+    error::RequestError,
+    memory::Charge,
+};
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::{Instant, sleep};
 
@@ -10,14 +17,7 @@ use super::{
     chunk::{Chunk, Room, Stop},
     fetch::{FetchTerms, fetch},
 };
-use crate::{
-    access::RequestContext,
-    api::{Isolation, OffsetSpec, Record, StreamStart},
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    messages::Messages,
-};
+use crate::messages::Messages;
 
 /// The pause after a failed fetch.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -29,7 +29,7 @@ const READ_BYTES: usize = 64 << 10;
 const LAST_RECORD_SPANS: [i64; 3] = [1, 4, 256];
 
 /// A position in a partition. It reads as the broker, so the caller checks the grants and charges the quotas.
-pub(crate) struct Cursor {
+pub struct Cursor {
     messages: Arc<Messages>,
     id: PartitionId,
     topic: Arc<str>,
@@ -42,10 +42,10 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// How long it keeps memory that others wait for.
-    pub(crate) const YIELD_AFTER: Duration = Duration::from_millis(50);
+    pub const YIELD_AFTER: Duration = Duration::from_millis(50);
 
     /// Fails with a retryable error while the partition has no owner.
-    pub(crate) async fn open(
+    pub async fn open(
         messages: Arc<Messages>,
         ctx: &RequestContext,
         (id, topic): (PartitionId, Arc<str>),
@@ -90,13 +90,13 @@ impl Cursor {
     }
 
     /// Continues at an offset that is not after the end, and frees its memory.
-    pub(crate) fn seek(&mut self, offset: Offset) {
+    pub fn seek(&mut self, offset: Offset) {
         (self.next, self.ahead) = (offset, None);
     }
 
     /// Frees what was fetched ahead if it is old or others wait for the memory. Returns whether it still has some; the caller
     /// must then repeat the call within [`Self::YIELD_AFTER`].
-    pub(crate) fn yield_memory(&mut self) -> bool {
+    pub fn yield_memory(&mut self) -> bool {
         let keep = if self.messages.consume_budget.is_exhausted() { Self::YIELD_AFTER } else { KEEP };
         self.ahead.take_if(|(.., fetched_at)| fetched_at.elapsed() >= keep);
         self.ahead.is_some()
@@ -104,10 +104,7 @@ impl Cursor {
 
     /// Returns up to `count` records, or none after a short wait. They share their buffers and their charge with what was
     /// fetched ahead. It fails only if a retry would not help.
-    pub(crate) fn read(
-        &mut self,
-        count: usize,
-    ) -> BoxFuture<'_, Result<Vec<(Offset, Record)>, RequestError>> {
+    pub fn read(&mut self, count: usize) -> BoxFuture<'_, Result<Vec<(Offset, Record)>, RequestError>> {
         Box::pin(async move {
             if self.ahead.is_none() {
                 self.fetch_ahead().await?;

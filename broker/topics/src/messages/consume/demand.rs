@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream::BoxStream};
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::ErrorCode;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinHandle,
 };
-
-use crate::error::RequestError;
 
 /// A client that has not read a response for this long is disconnected.
 const STALL: Duration = Duration::from_secs(300);

@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::{error::RequestError, metadata::Metadata};
 use tidemill_types::PartitionId;
 use tokio::time::Instant;
 
 use super::fetch::Wanted;
-use crate::{error::RequestError, messages::Messages, metadata::Metadata};
+use crate::messages::Messages;
 
 /// A partition is reported after it has failed for this long, and again at this interval. A failover takes less.
 const REPORT_EVERY: Duration = Duration::from_secs(10);

@@ -2,20 +2,22 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::{Patience, ReadTurn, RequestContext},
+    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
+    deadline::Deadline,
+    error::RequestError,
+    memory::Charge,
+    routing::Target,
+};
 use tidemill_partition_log::{Gap, GapKind, StoredBatch};
 use tidemill_record::{Compression, Limits};
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, RecordFilter, growth::Growths};
 
 use super::chunk::{Chunk, codec_of, is_compressed};
 use crate::{
-    access::{Patience, ReadTurn, RequestContext},
-    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
-    deadline::Deadline,
-    error::RequestError,
     fetch::{Fetch, originals},
-    memory::Charge,
     messages::Messages,
-    routing::Target,
 };
 
 const MAX_BYTES: u32 = 1 << 20;

@@ -3,18 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
-use tidemill_types::{GroupName, Offset, PartitionId, TopicControl, TopicId};
-use tokio::time::Instant;
-
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{CheckMarks, PassedMarks},
     deadline::Deadline,
     error::RequestError,
-    groups::calls::AskMarks,
-    messages::Messages,
     metadata::Metadata,
 };
+use tidemill_types::{GroupName, Offset, PartitionId, TopicControl, TopicId};
+use tokio::time::Instant;
+
+use crate::{groups::calls::AskMarks, messages::Messages};
 
 /// The time between two questions to the coordinator while the stream is held, and while it only reports for others.
 const HELD_INTERVAL: Duration = Duration::from_millis(100);

@@ -3,6 +3,13 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::StreamExt;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::MemberRequest,
+    deadline::Deadline,
+    error::RequestError,
+    routing::{BACKOFF, RetryPolicy},
+};
 use tidemill_group::{Assignment, HandlerReport, Heartbeat, Hold, Join, Leave, ResumeKey};
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::{
@@ -11,14 +18,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::{
-    access::RequestContext,
-    api::MemberRequest,
-    deadline::Deadline,
-    error::RequestError,
-    messages::{Messages, forward},
-    routing::{BACKOFF, RetryPolicy},
-};
+use crate::messages::{Messages, forward};
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
 /// A coordinator that does not respond for this long is dialled again.

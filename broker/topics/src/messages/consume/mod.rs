@@ -21,6 +21,13 @@ mod topics;
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{ConsumeRequest, Consumed},
+    deadline::Deadline,
+    error::RequestError,
+    routing::with_retry_deadline,
+};
 use tokio::sync::{mpsc, oneshot};
 
 pub use self::stream::DeadLetterWriter;
@@ -31,13 +38,6 @@ use self::{
     reader::{Demand, Reader},
 };
 use super::Messages;
-use crate::{
-    access::RequestContext,
-    api::{ConsumeRequest, Consumed},
-    deadline::Deadline,
-    error::RequestError,
-    routing::with_retry_deadline,
-};
 
 /// Partitions of one stream: as many as one fetch and one commit accept.
 pub(super) const MAX_PARTITIONS: usize = 10_000;

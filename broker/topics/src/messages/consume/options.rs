@@ -2,6 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{ConsumeRequest, Isolation},
+    error::{RequestError, quoted},
+    limits,
+    metadata::Topic,
+    names::group_name,
+};
 use tidemill_group::Join;
 use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt, TopicId, text::label, user::ResourceKind};
 use tokio::time::Instant;
@@ -11,15 +19,7 @@ use super::{
     pace::Pace,
     selection::{Selection, renamed},
 };
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{ConsumeRequest, Isolation},
-    error::{RequestError, quoted},
-    limits,
-    messages::Messages,
-    metadata::Topic,
-    names::group_name,
-};
+use crate::messages::Messages;
 
 const DEFAULT_RECORDS: u32 = 1_000;
 const DEFAULT_UNCOMMITTED_BYTES: u32 = 4 << 20;

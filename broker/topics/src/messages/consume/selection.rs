@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_group::{GroupError, Subscription, TopicPattern};
-use tidemill_types::{Revision, TopicName};
-
-use super::MAX_PARTITIONS;
-use crate::{
+use tidemill_broker_base::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, permits, require_caller},
     api::ConsumeRequest,
     error::{RequestError, quoted},
     metadata::{Metadata, Topic},
     names::user_topic_name,
 };
+use tidemill_group::{GroupError, Subscription, TopicPattern};
+use tidemill_types::{Revision, TopicName};
+
+use super::MAX_PARTITIONS;
 
 const MAX_TOPICS: usize = 1_000;
 

@@ -3,6 +3,15 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, OffsetSpec},
+    error::RequestError,
+    memory::Charge,
+    metadata::{Topic, name_of},
+    names::user_topic_name,
+    routing::RetryPolicy,
+};
 use tidemill_record::Provenance;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
 
@@ -10,23 +19,14 @@ use super::{
     fetch::{FetchTerms, fetch},
     selection::renamed,
 };
-use crate::{
-    access::RequestContext,
-    api::{Isolation, OffsetSpec},
-    error::RequestError,
-    memory::Charge,
-    messages::Messages,
-    metadata::{Topic, name_of},
-    names::user_topic_name,
-    routing::RetryPolicy,
-};
+use crate::messages::Messages;
 
 /// A record as it is stored, who has written its broker headers, and the memory of its batch.
 pub(crate) type StoredRecord = (tidemill_record::Record, Provenance, Arc<Charge>);
 
 impl Messages {
     /// An existing topic that is not internal. `field` names it in an error.
-    pub(crate) async fn named_topic(
+    pub async fn named_topic(
         &self,
         ctx: &RequestContext,
         field: &str,
@@ -37,7 +37,7 @@ impl Messages {
     }
 
     /// Fails with `UNKNOWN_GROUP` unless the group exists. It retries through failovers.
-    pub(crate) fn check_group_exists<'a>(
+    pub fn check_group_exists<'a>(
         &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
@@ -55,7 +55,7 @@ impl Messages {
 
     /// The committed record at an offset, or `None` if there is none that the group could read. It retries through failovers,
     /// and while the record's transaction is open.
-    pub(crate) fn read_record<'a>(
+    pub fn read_record<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         group: &'a GroupName,

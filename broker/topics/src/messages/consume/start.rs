@@ -2,14 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{access::RequestContext, deadline::Deadline, error::RequestError};
 use tidemill_group::Assignment;
 use tidemill_types::{Offset, PartitionId, StartAt};
 
 use super::{options::Options, positions::Grant};
 use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
     groups::start::offset_spec,
     messages::{Messages, forward, token::Token},
 };

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use tidemill_broker_base::{access::RequestContext, error::RequestError, metadata::Metadata};
 use tidemill_types::{PartitionId, Revision, TopicId, user::ResourceKind};
 
 use super::{MAX_PARTITIONS, options::Options, positions::Grant};
-use crate::{access::RequestContext, error::RequestError, metadata::Metadata};
 
 pub(super) struct FollowedTopics {
     /// Without a group: the topics and partition counts that are being read.

@@ -3,16 +3,15 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
-use tidemill_record::Provenance;
-
-use super::transactional::write_all;
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{Published, Record},
     error::RequestError,
-    messages::Messages,
-    produce::LengthCheck,
 };
+use tidemill_record::Provenance;
+
+use super::transactional::write_all;
+use crate::{messages::Messages, produce::LengthCheck};
 
 /// The timeout of such a transaction.
 pub(in crate::messages) const ATOMIC_TIMEOUT: Duration = Duration::from_secs(15);

@@ -3,16 +3,16 @@
 use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
-
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{Published, Record, RequestSequence},
     error::RequestError,
-    messages::Messages,
 };
 
+use crate::messages::Messages;
+
 /// Writes the records that a queue compares by content.
-pub(crate) trait ContentWriter: Send + Sync {
+pub trait ContentWriter: Send + Sync {
     /// As [`Messages::publish_to`], including its authorization and validation.
     fn publish<'a>(
         &'a self,
@@ -26,7 +26,7 @@ pub(crate) trait ContentWriter: Send + Sync {
 
 impl Messages {
     /// The queues are built on this service, so they register afterwards. Only the first call counts.
-    pub(crate) fn set_content_writer(&self, writer: Weak<dyn ContentWriter>) {
+    pub fn set_content_writer(&self, writer: Weak<dyn ContentWriter>) {
         self.content_writer.get_or_init(|| writer);
     }
 

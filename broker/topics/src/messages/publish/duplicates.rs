@@ -2,19 +2,18 @@
 
 use std::ops::Range;
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{FetchPartition, FetchRequest, Isolation, Record},
+    error::RequestError,
+    metadata::Topic,
+};
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{BatchError, BatchHeader, Limits, ProducerFields};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::fingerprint::is_same;
-use crate::{
-    access::RequestContext,
-    api::{FetchPartition, FetchRequest, Isolation, Record},
-    error::RequestError,
-    fetch::Fetch,
-    messages::Messages,
-    metadata::Topic,
-};
+use crate::{fetch::Fetch, messages::Messages};
 
 /// The size of one read while batches are searched for.
 const PAGE_BYTES: u32 = 1 << 20;
@@ -185,7 +184,7 @@ fn unreadable(error: &BatchError) -> RequestError {
 }
 
 /// The error of a request that could not find out what an earlier attempt has stored.
-pub(crate) fn cannot_compare(cause: RequestError) -> RequestError {
+pub fn cannot_compare(cause: RequestError) -> RequestError {
     if cause.code() == ErrorCode::UnknownTopic {
         return cause;
     }

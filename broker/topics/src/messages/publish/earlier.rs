@@ -4,6 +4,13 @@
 //! into other batches, because its trace headers or the topic's limit differed. So only records are compared, never batches.
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    api::{Isolation, Record},
+    error::RequestError,
+    limits,
+    metadata::Topic,
+    topic_settings::DELETE_ON_ACK,
+};
 use tidemill_partition_log::{BatchOutcome, OffsetSpec, producers::Sequenced};
 use tidemill_record::ProducerFields;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
@@ -13,14 +20,7 @@ use super::{
     fingerprint::checksum,
     recent::Recent,
 };
-use crate::{
-    api::{Isolation, Record},
-    error::RequestError,
-    limits,
-    messages::Messages,
-    metadata::Topic,
-    topic_settings::DELETE_ON_ACK,
-};
+use crate::messages::Messages;
 
 /// The requests that [`Checksums`] keeps at least. Twice as many take less than 1 MiB.
 const GENERATION: usize = 7_000;

@@ -4,10 +4,9 @@
 
 use crc_fast::CrcAlgorithm;
 use sha2::{Digest, Sha256};
+use tidemill_broker_base::api::{Header, Record};
 use tidemill_record::RESERVED_PREFIX;
 use tidemill_types::trace::TraceContext;
-
-use crate::api::{Header, Record};
 
 // Deduplication keys are stored, and depend on these two lists. A further name needs a fingerprint of its own.
 /// The headers of tracers besides W3C's two.
@@ -95,7 +94,7 @@ pub fn fingerprint(records: &[Record]) -> [u8; 32] {
 }
 
 /// The fingerprint in keys that were stored below feature level 18, if it is another one. It ignores only W3C's trace headers.
-pub(crate) fn earlier_fingerprint(records: &[Record]) -> Option<[u8; 32]> {
+pub fn earlier_fingerprint(records: &[Record]) -> Option<[u8; 32]> {
     let mut headers = records.iter().flat_map(|record| &record.headers);
     headers.any(|h| varies(&h.key) && !always_varies(&h.key)).then(|| hash(records, always_varies))
 }

@@ -6,11 +6,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_broker_base::{api::RequestSequence, deadline::Deadline, error::RequestError};
 use tidemill_types::ErrorCode;
 use tokio::{sync::watch, time::Instant};
 
 use super::recent::Recent;
-use crate::{api::RequestSequence, deadline::Deadline, error::RequestError};
 
 /// The publishers that are remembered at least. Twice as many take about 10 MiB.
 const PUBLISHERS: usize = 4_000;

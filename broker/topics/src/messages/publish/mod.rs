@@ -28,6 +28,17 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Published, Record, RecordRef, RequestSequence},
+    error::RequestError,
+    limits,
+    memory::Charge,
+    metadata::{Topic, UsagePath},
+    metrics::usage::{Direction, Place, UsageMeter},
+    names::user_topic_name,
+    routing::{leaves_doubt, with_retry_deadline},
+};
 use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, Provenance, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
@@ -37,18 +48,7 @@ use super::{
     Messages,
     submission::{header_refs, size_bound},
 };
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Published, Record, RecordRef, RequestSequence},
-    error::RequestError,
-    limits,
-    memory::Charge,
-    metadata::{Topic, UsagePath},
-    metrics::usage::{Direction, Place, UsageMeter},
-    names::user_topic_name,
-    produce::{LengthCheck, RoomPermit, trace},
-    routing::{leaves_doubt, with_retry_deadline},
-};
+use crate::produce::{LengthCheck, RoomPermit, trace};
 
 pub(super) use self::{
     atomic::ATOMIC_TIMEOUT,
@@ -58,7 +58,7 @@ pub(super) use self::{
     producers::ProducerPool,
     turns::Turns,
 };
-pub(crate) use self::{content::ContentWriter, duplicates::cannot_compare, fingerprint::earlier_fingerprint};
+pub use self::{content::ContentWriter, duplicates::cannot_compare, fingerprint::earlier_fingerprint};
 pub use self::{fingerprint::fingerprint, gate::MAX_REQUESTS_IN_FLIGHT};
 
 /// Memory that a record or a header takes besides its bytes.
@@ -124,7 +124,7 @@ impl Messages {
 
     /// [`Self::publish`] for records whose broker headers this broker has written. It can leave out the length limits of the
     /// topic's queues.
-    pub(crate) fn publish_with<'a>(
+    pub fn publish_with<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         topic: &'a str,
@@ -135,7 +135,7 @@ impl Messages {
     }
 
     /// [`Self::publish_to`] without a sequence, for any writer.
-    pub(crate) fn publish_as<'a>(
+    pub fn publish_as<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         topic: &'a str,
@@ -179,7 +179,7 @@ impl Messages {
     }
 
     /// An existing topic that has `partition`, if one is named.
-    pub(crate) async fn topic_with(
+    pub async fn topic_with(
         &self,
         ctx: &RequestContext,
         name: &str,
@@ -285,7 +285,7 @@ impl Messages {
     }
 
     /// The meter for the records that this broker sends to a partition for a client.
-    pub(crate) fn write_meter(&self, ctx: &RequestContext, topic: &Topic, index: u32) -> UsageMeter {
+    pub fn write_meter(&self, ctx: &RequestContext, topic: &Topic, index: u32) -> UsageMeter {
         let path = UsagePath::Owner(PartitionId { topic: topic.id, index });
         self.metadata.usage_meter(ctx, Place::Topic(&topic.name), Direction::Written, path)
     }
@@ -384,7 +384,7 @@ fn total_failure<'a>(results: impl IntoIterator<Item = &'a Published>) -> Option
 }
 
 /// Checks every record and fills in missing timestamps. Returns the memory that the records and their batches need.
-pub(crate) fn validate(topic: &Topic, records: &mut [Record], now_ms: i64) -> Result<usize, RequestError> {
+pub fn validate(topic: &Topic, records: &mut [Record], now_ms: i64) -> Result<usize, RequestError> {
     let empty = BatchBuilder::new(Limits::DEFAULT);
     let mut memory = 0;
     for (i, record) in records.iter_mut().enumerate() {

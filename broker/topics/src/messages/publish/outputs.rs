@@ -4,6 +4,14 @@ use std::{collections::BTreeMap, sync::atomic::Ordering};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Header, OutputList, Producer, Record, RecordRef, RecordVisitor},
+    error::RequestError,
+    metadata::Topic,
+    names::user_topic_name,
+    routing::RetryPolicy,
+};
 use tidemill_record::{BatchBuilder, BatchError, BatchOptions, Limits, ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId, Subcode};
 use tokio::time::Instant;
@@ -13,14 +21,8 @@ use super::{
     transactional::{ATTEMPT, CONCURRENT_PARTITIONS},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Header, OutputList, Producer, Record, RecordRef, RecordVisitor},
-    error::RequestError,
     messages::{Messages, submission::header_refs},
-    metadata::Topic,
-    names::user_topic_name,
     produce::RoomPermit,
-    routing::RetryPolicy,
 };
 
 /// The first outputs of a list, which its topic has accepted.

@@ -9,6 +9,14 @@ use std::{
 };
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{EncodedRecords, PublishBatchRequest, Published, PublishedRun, PublishedRuns, Record},
+    error::RequestError,
+    metadata::Topic,
+    names::user_topic_name,
+    routing::{leaves_doubt, with_retry_deadline},
+};
 use tidemill_record::{ProducerFields, Provenance};
 use tidemill_types::PartitionId;
 
@@ -23,15 +31,7 @@ use super::{
     split::{EncodedBatch, Split},
     total_failure, validate,
 };
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{EncodedRecords, PublishBatchRequest, Published, PublishedRun, PublishedRuns, Record},
-    error::RequestError,
-    messages::{Messages, submission::Submission},
-    metadata::Topic,
-    names::user_topic_name,
-    routing::{leaves_doubt, with_retry_deadline},
-};
+use crate::messages::{Messages, submission::Submission};
 
 type Submissions = BTreeMap<u32, Arc<Submission>>;
 type Runs = Result<Vec<PublishedRun>, RequestError>;

@@ -4,17 +4,17 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_broker_base::{
+    access::{PUBLISH_TRANSACTIONS, RequestContext},
+    api::{Decision, EndTransaction, Flow, InitTransactions, OpenTransaction, Producer, TransactionalId},
+    error::RequestError,
+    routing::RetryPolicy,
+};
 use tidemill_types::ErrorCode;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::transactional::abort;
-use crate::{
-    access::{PUBLISH_TRANSACTIONS, RequestContext},
-    api::{Decision, EndTransaction, Flow, InitTransactions, OpenTransaction, Producer, TransactionalId},
-    error::RequestError,
-    messages::Messages,
-    routing::RetryPolicy,
-};
+use crate::messages::Messages;
 
 /// Transactions that one pool runs at the same time. Each needs its own transactional id.
 const SLOTS: usize = 64;

@@ -2,16 +2,18 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tidemill_record::Provenance;
-
-use super::{Partitioner, turns::Turn};
-use crate::{
+use tidemill_broker_base::{
     access::RequestContext,
     api::{Published, Record},
     error::RequestError,
     memory::Charge,
-    messages::{Messages, submission::Submission},
     metadata::Topic,
+};
+use tidemill_record::Provenance;
+
+use super::{Partitioner, turns::Turn};
+use crate::{
+    messages::{Messages, submission::Submission},
     produce::RoomPermit,
 };
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::{Published, PublishedRun, PublishedRuns};
+use tidemill_broker_base::api::{Published, PublishedRun, PublishedRuns};
 
 /// Appends `count` records, of which the first has the result `first`, to the runs of their partition.
 pub(super) fn push_run(runs: &mut Vec<PublishedRun>, first: Published, count: u32) {
@@ -38,10 +38,10 @@ pub(super) fn join_results(results: Vec<Published>) -> PublishedRuns {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_broker_base::error::RequestError;
     use tidemill_types::Offset;
 
     use super::*;
-    use crate::error::RequestError;
 
     #[test]
     fn a_run_ends_where_the_offsets_jump_or_the_result_changes() {

@@ -4,6 +4,13 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesOrdered};
+use tidemill_broker_base::{
+    access::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    metadata::Topic,
+    routing::{Attempt, Doubt, FullDisks, RetryPolicy},
+};
 use tidemill_record::ProducerFields;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 use tokio::{
@@ -12,16 +19,9 @@ use tokio::{
 };
 
 use super::window::{Window, Written, fail_follower, is_out_of_sequence};
-use crate::{
-    access::RequestContext,
-    deadline::Deadline,
-    error::RequestError,
-    messages::{
-        Messages,
-        submission::{Batch, Submission},
-    },
-    metadata::Topic,
-    routing::{Attempt, Doubt, FullDisks, RetryPolicy},
+use crate::messages::{
+    Messages,
+    submission::{Batch, Submission},
 };
 
 /// An idle sender ends after this time. Its successor needs a new producer id, which the partition remembers for a day.
@@ -65,12 +65,13 @@ pub(super) fn submit(messages: &Arc<Messages>, id: PartitionId, submission: Arc<
 }
 
 impl Messages {
-    pub(crate) fn partitions_with_senders(&self) -> Vec<PartitionId> {
+    /// The partitions for which this broker keeps a sender.
+    pub fn partitions_with_senders(&self) -> Vec<PartitionId> {
         self.senders.lock().keys().copied().collect()
     }
 
     /// Ends the sender of a deleted partition, once it has failed the requests that it has.
-    pub(crate) fn stop_sender(&self, id: PartitionId) {
+    pub fn stop_sender(&self, id: PartitionId) {
         self.senders.lock().remove(&id);
     }
 }

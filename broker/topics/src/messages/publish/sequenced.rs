@@ -6,6 +6,13 @@
 use std::{collections::VecDeque, num::NonZeroU32, sync::Arc};
 
 use futures::future::{BoxFuture, join_all};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{ProducerId, Published, Record, RequestSequence},
+    error::RequestError,
+    metadata::{Topic, growths::outdated},
+    names::user_topic_name,
+};
 use tidemill_record::{ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId, growth::Growths, stable_hash};
 
@@ -17,15 +24,10 @@ use super::{
     total_failure,
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{ProducerId, Published, Record, RequestSequence},
-    error::RequestError,
     messages::{
         Messages,
         submission::{Batch, Submission},
     },
-    metadata::{Topic, growths::outdated},
-    names::user_topic_name,
     produce::LengthCheck,
 };
 
@@ -62,7 +64,7 @@ impl Messages {
     }
 
     /// [`Self::next_sequence`] for a request that is authorized.
-    pub(crate) async fn sequence_for(
+    pub async fn sequence_for(
         &self,
         ctx: &RequestContext,
         topic: &Topic,
@@ -84,7 +86,7 @@ impl Messages {
     }
 
     /// The topic with the number of partitions that every attempt of the request is routed over.
-    pub(crate) async fn as_routed(
+    pub async fn as_routed(
         &self,
         ctx: &RequestContext,
         mut topic: Topic,
@@ -113,7 +115,7 @@ impl Messages {
 
     /// Like [`Self::publish`], except that repeating the request with the same sequence writes nothing twice. With
     /// `refusal`, the records that no earlier attempt has stored fail with that error.
-    pub(crate) fn publish_sequenced<'a>(
+    pub fn publish_sequenced<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a str,

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tidemill_record::{
-    BatchBuilder, BatchError, Compression, HEADER_BYTES, Limits, ProducerFields, Provenance,
-};
-
-use super::{Partitioner, check_record, record_memory};
-use crate::{
+use tidemill_broker_base::{
     api::{EncodedRecords, RecordRef},
     error::RequestError,
     limits::MAX_RECORDS,
     metadata::Topic,
 };
+use tidemill_record::{
+    BatchBuilder, BatchError, Compression, HEADER_BYTES, Limits, ProducerFields, Provenance,
+};
+
+use super::{Partitioner, check_record, record_memory};
 
 /// How much longer a record can be than as the first of a batch: 9 bytes for its time, 2 for its offset and 1 for its length.
 const GROWTH: usize = 12;
@@ -138,14 +138,12 @@ impl PartitionEncoder<'_> {
 mod tests {
     use std::num::NonZeroU32;
 
+    use tidemill_broker_base::api::{Header, Record, RecordVisitor};
     use tidemill_record::{check, murmur2};
     use tidemill_types::TopicId;
 
     use super::*;
-    use crate::{
-        api::{Header, Record, RecordVisitor},
-        messages::submission::header_refs,
-    };
+    use crate::messages::submission::header_refs;
 
     const PRODUCER: ProducerFields = ProducerFields { id: 1, epoch: 2, base_sequence: 0 };
     const PARTITIONER: Partitioner =

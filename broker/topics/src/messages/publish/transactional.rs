@@ -8,6 +8,14 @@ use std::{
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
+use tidemill_broker_base::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
+    deadline::Deadline,
+    error::RequestError,
+    metadata::Topic,
+    routing::RetryPolicy,
+};
 use tidemill_record::{BatchOptions, ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
@@ -16,17 +24,11 @@ use super::{
     duplicates::{Comparison, Destination, Verdict, cannot_compare},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
-    deadline::Deadline,
-    error::RequestError,
     messages::{
         Messages,
         submission::{Batch, Submission},
     },
-    metadata::Topic,
     produce::LengthCheck,
-    routing::RetryPolicy,
 };
 
 /// Partitions that one request writes to at the same time.

@@ -2,16 +2,13 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{error::RequestError, routing::leaves_doubt};
 use tidemill_record::ProducerFields;
 use tidemill_runtime::defaults::PRODUCER_BATCHES;
 use tidemill_types::{ErrorCode, Offset};
 use tokio::time::Instant;
 
-use crate::{
-    error::RequestError,
-    messages::submission::{Batch, Submission, error_after},
-    routing::leaves_doubt,
-};
+use crate::messages::submission::{Batch, Submission, error_after};
 
 /// The result of one attempt: the batch's first offset, if that is known.
 pub(super) type Written = Result<Option<Offset>, RequestError>;
@@ -111,10 +108,10 @@ pub(super) fn fail_follower(batch: Batch, result: &Written, error: &RequestError
 #[cfg(test)]
 mod tests {
     use ErrorCode::{NotOwner, NotWritten, OutOfOrderSequence, OutcomeUnknown};
+    use tidemill_broker_base::api::Record;
     use tidemill_record::Provenance;
 
     use super::*;
-    use crate::api::Record;
 
     /// A request with six records, and a window with its first `batches` records, one in each batch.
     fn window(batches: i32, at: Instant) -> (Window, Arc<Submission>, VecDeque<Arc<Submission>>) {

@@ -10,6 +10,10 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use tidemill_broker_base::{
+    access::RequestContext, api::Consumed, deadline::Deadline, error::RequestError, memory::Charge,
+    routing::Target,
+};
 use tidemill_runtime::retry::{Backoff, Retry};
 use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::{
@@ -32,15 +36,7 @@ use super::{
     start,
     topics::FollowedTopics,
 };
-use crate::{
-    access::RequestContext,
-    api::Consumed,
-    deadline::Deadline,
-    error::RequestError,
-    memory::Charge,
-    messages::{Messages, forward},
-    routing::Target,
-};
+use crate::messages::{Messages, forward};
 
 /// Commits go through any broker, so the stream polls the coordinator: this often while nothing waits for them. The interval grows
 /// to a quarter of the time since the last response, so a consumer that leaves its last records uncommitted costs little.

@@ -2,20 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{api::Consumed, error::RequestError};
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::{Demand, Reader};
-use crate::{
-    api::Consumed,
-    error::RequestError,
-    messages::{
-        consume::{
-            RESPONSE_BYTES,
-            chunk::{Room, Stop},
-        },
-        token::{NUMBERS_PER_RESPONSE, Token},
+use crate::messages::{
+    consume::{
+        RESPONSE_BYTES,
+        chunk::{Room, Stop},
     },
+    token::{NUMBERS_PER_RESPONSE, Token},
 };
 
 /// A stream that only skips records sends a token, or else its positions, this often.

@@ -14,6 +14,13 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{CommittedOutputs, ConsumeProgress, ConsumeStreamStart, DeadLetterRequest, Delivered, Record},
+    deadline::Deadline,
+    error::RequestError,
+    routing::{RetryPolicy, with_retry_deadline},
+};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -24,14 +31,7 @@ use super::{
     START_WAIT, demand,
     member::{Member, MemberLink},
 };
-use crate::{
-    access::RequestContext,
-    api::{CommittedOutputs, ConsumeProgress, ConsumeStreamStart, DeadLetterRequest, Delivered, Record},
-    deadline::Deadline,
-    error::RequestError,
-    messages::{Messages, commit::commit_once, token::Token},
-    routing::{RetryPolicy, with_retry_deadline},
-};
+use crate::messages::{Messages, commit::commit_once, token::Token};
 
 /// How long the last commit is retried after the client has closed its side. That outlasts a failover of the coordinator.
 const CLOSE_COMMIT: Duration = Duration::from_secs(10);
@@ -131,7 +131,7 @@ impl Messages {
     }
 
     /// Lets the streams commit and leave their groups. Call it before the node stops, which fails every request to another broker.
-    pub(crate) async fn end_streams(&self) {
+    pub async fn end_streams(&self) {
         self.streams_stopping.cancel();
         self.streams.close();
         if tokio::time::timeout(STOP_TIMEOUT, self.streams.wait()).await.is_err() {

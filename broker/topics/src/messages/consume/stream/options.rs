@@ -5,6 +5,12 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{ConsumeRequest, ConsumeStreamStart},
+    error::RequestError,
+    names::user_topic_name,
+};
 use tidemill_record::Compression;
 use tidemill_types::{
     ErrorCode, Offset, PartitionId,
@@ -12,20 +18,14 @@ use tidemill_types::{
 };
 
 use super::resumption::{self, Resumed};
-use crate::{
-    access::RequestContext,
-    api::{ConsumeRequest, ConsumeStreamStart},
-    error::RequestError,
-    messages::{
-        Messages,
-        consume::{
-            MAX_PARTITIONS,
-            options::{Options, partition_offsets},
-            positions::Grant,
-            selection::renamed,
-        },
+use crate::messages::{
+    Messages,
+    consume::{
+        MAX_PARTITIONS,
+        options::{Options, partition_offsets},
+        positions::Grant,
+        selection::renamed,
     },
-    names::user_topic_name,
 };
 
 const DEFAULT_WINDOW: u32 = 16 << 20;

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidemill_group::{Join, ResumeKey};
-
-use crate::{
+use tidemill_broker_base::{
     api::{ResumedAssignment, Resumption},
     error::RequestError,
-    messages::consume::{MAX_PARTITIONS, member::begin_resumable, positions::Grant},
 };
+use tidemill_group::{Join, ResumeKey};
+
+use crate::messages::consume::{MAX_PARTITIONS, member::begin_resumable, positions::Grant};
 
 /// Leaves room for the ids that the stream adds, in languages whose numbers have 53 bits.
 const MAX_ID: u64 = 1 << 52;

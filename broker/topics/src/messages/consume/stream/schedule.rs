@@ -8,10 +8,9 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::routing::Target;
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
-
-use crate::routing::Target;
 
 /// The partitions in one fetch of a backlog. With more, each would get too small a part of it.
 const BACKLOG_PARTITIONS: usize = 8;

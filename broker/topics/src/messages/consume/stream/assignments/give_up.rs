@@ -1,16 +1,14 @@
 //! Decides when a failing record becomes a dead letter, and then leaves it out of its partition's deliveries.
 
+use tidemill_broker_base::api::{FailedRecord, GivenUpInput, PartitionDelivery};
 use tidemill_group::FailingRecord;
 use tidemill_types::{HandlerFailures, Offset, PartitionId, give_up::GiveUp};
 use tokio::time::Instant;
 
 use super::{Assignments, Isolation};
-use crate::{
-    api::{FailedRecord, GivenUpInput, PartitionDelivery},
-    messages::consume::{
-        chunk::RECORD_OVERHEAD,
-        stream::slot::{SetAside, Slot},
-    },
+use crate::messages::consume::{
+    chunk::RECORD_OVERHEAD,
+    stream::slot::{SetAside, Slot},
 };
 
 /// A record whose dead letter is to be written now.

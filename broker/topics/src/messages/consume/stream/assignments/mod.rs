@@ -20,6 +20,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_broker_base::api::CommittedOutputs;
 use tidemill_types::{HandlerFailures, Offset, PartitionId, give_up::GiveUp};
 use tokio::time::Instant;
 
@@ -28,7 +29,7 @@ use super::{
     outputs::Base,
     slot::{Phase, Slot},
 };
-use crate::{api::CommittedOutputs, messages::consume::positions::Grant};
+use crate::messages::consume::positions::Grant;
 
 /// Progress is committed after this time, together with all that has followed it.
 const COMMIT_DELAY: Duration = Duration::from_millis(100);

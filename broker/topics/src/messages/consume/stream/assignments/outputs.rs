@@ -2,17 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    api::{CommittedOutputs, PartitionAction, PartitionUpdate, RefusedOutput},
+    error::RequestError,
+};
 use tidemill_types::{HandlerFailures, Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::{Assignments, Uncommitted};
-use crate::{
-    api::{CommittedOutputs, PartitionAction, PartitionUpdate, RefusedOutput},
-    error::RequestError,
-    messages::consume::stream::{
-        outputs::{Admitted, Base, Progress, Refusal, SlotOutputs},
-        slot::{Phase, Slot},
-    },
+use crate::messages::consume::stream::{
+    outputs::{Admitted, Base, Progress, Refusal, SlotOutputs},
+    slot::{Phase, Slot},
 };
 
 /// The stream reads no further request while it holds this many bytes of outputs, which also bounds its transactions.

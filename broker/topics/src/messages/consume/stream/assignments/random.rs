@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 
+use tidemill_broker_base::api::{PartitionAction, PartitionUpdate};
+
 use super::{
     tests::{SIZE, WAIT, WINDOW, deliver, partition, update},
     *,
 };
-use crate::api::{PartitionAction, PartitionUpdate};
 
 const PARTITIONS: usize = 6;
 /// The most records in one delivery.

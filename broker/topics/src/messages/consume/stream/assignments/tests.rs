@@ -1,7 +1,7 @@
+use tidemill_broker_base::api::{PartitionAction, PartitionUpdate};
 use tidemill_types::TopicId;
 
 use super::*;
-use crate::api::{PartitionAction, PartitionUpdate};
 
 const A: PartitionId = partition(0);
 const B: PartitionId = partition(1);
@@ -217,7 +217,7 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// Reports failures of the record at offset 2 with a back-off, and returns whether its dead letter is due.
 fn fail(a: &mut Assignments, calls: u32, now_ms: i64) -> bool {
-    let failed = Some(crate::api::FailedRecord { offset: Offset(2), calls, exhausted: false });
+    let failed = Some(tidemill_broker_base::api::FailedRecord { offset: Offset(2), calls, exhausted: false });
     let backs_off = PartitionUpdate { failed, ..update(1, 2, Some(PartitionAction::BackOff)) };
     a.update(0, &backs_off, Instant::now(), now_ms).unwrap();
     !a.take_due_letters().is_empty()

@@ -1,14 +1,14 @@
 //! Applies what the client reports about an assignment.
 
+use tidemill_broker_base::{
+    api::{PartitionAction, PartitionUpdate},
+    error::RequestError,
+};
 use tidemill_types::HandlerFailures;
 use tokio::time::Instant;
 
 use super::{Assignments, COMMIT_DELAY};
-use crate::{
-    api::{PartitionAction, PartitionUpdate},
-    error::RequestError,
-    messages::consume::stream::slot::{Hold, Phase},
-};
+use crate::messages::consume::stream::slot::{Hold, Phase};
 
 impl Assignments {
     /// Applies the update with the index `i` of its request. `now_ms` is the time for its failures.

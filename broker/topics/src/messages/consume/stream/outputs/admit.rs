@@ -2,19 +2,19 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_types::{Offset, text::label};
-
-use super::Step;
-use crate::{
+use tidemill_broker_base::{
     access::{Patience, Quota, RequestContext},
     api::{ConsumeProgress, DeadLetterRequest, GivenUpInput, PartitionUpdate, Record},
     deadline::Deadline,
     error::{RequestError, quoted},
     limits::MAX_RECORDS,
-    messages::{
-        Messages,
-        consume::stream::{DeadLetterWriter, options::StreamOptions},
-    },
+};
+use tidemill_types::{Offset, text::label};
+
+use super::Step;
+use crate::messages::{
+    Messages,
+    consume::stream::{DeadLetterWriter, options::StreamOptions},
 };
 
 /// The memory of an update or a list besides its records.

@@ -3,24 +3,24 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::try_join};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Flow, OpenTransaction, TransactionOffsets},
+    deadline::Deadline,
+    error::RequestError,
+};
 use tidemill_group::Committed;
 use tidemill_transaction::{Continuation, Finished, Rules};
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
 use tokio::sync::Mutex;
 
 use super::{Base, Step};
-use crate::{
-    access::RequestContext,
-    api::{Flow, OpenTransaction, TransactionOffsets},
-    deadline::Deadline,
-    error::RequestError,
-    messages::{
-        Messages,
-        consume::stream::{DeadLetterWriter, assignments::CommitOutcome, is_deleted},
-        forward,
-        publish::OutputBatches,
-        token::Token,
-    },
+use crate::messages::{
+    Messages,
+    consume::stream::{DeadLetterWriter, assignments::CommitOutcome, is_deleted},
+    forward,
+    publish::OutputBatches,
+    token::Token,
 };
 
 /// One attempt ends before its transaction would time out.

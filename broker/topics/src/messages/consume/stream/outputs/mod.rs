@@ -12,17 +12,17 @@ mod commit;
 
 use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    api::{CommittedOutputs, GivenUpInput, Record, RefusedOutput},
+    memory::Charge,
+};
 use tidemill_types::Offset;
 
 pub(super) use self::{
     admit::{Admitted, Input, Refusal, admit},
     commit::{Committer, Progress},
 };
-use crate::{
-    api::{CommittedOutputs, GivenUpInput, Record, RefusedOutput},
-    memory::Charge,
-    messages::publish::AcceptedOutputs,
-};
+use crate::messages::publish::AcceptedOutputs;
 
 /// The timeout of a transform's transactions. With a coordinator's failover, a killed broker then delays readers by under 15 seconds.
 pub(in crate::messages) const TRANSFORM_TIMEOUT: Duration = Duration::from_secs(10);

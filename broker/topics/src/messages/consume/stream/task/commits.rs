@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{deadline::Deadline, error::RequestError};
 use tokio::time::Instant;
 
 use super::{Event, StreamTask};
-use crate::{
-    deadline::Deadline,
-    error::RequestError,
-    messages::{
-        consume::stream::{
-            assignments::{CommitOutcome, Uncommitted},
-            is_deleted,
-        },
-        forward,
-        token::Token,
+use crate::messages::{
+    consume::stream::{
+        assignments::{CommitOutcome, Uncommitted},
+        is_deleted,
     },
+    forward,
+    token::Token,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use tidemill_broker_base::{
+    api::{DeadLetterRequest, GivenUpInput},
+    error::RequestError,
+};
 use tidemill_types::{HandlerFailures, Offset};
 use tokio::time::Instant;
 
 use super::{Event, StreamTask};
-use crate::{
-    api::{DeadLetterRequest, GivenUpInput},
-    error::RequestError,
-};
 
 /// As the libraries' longest backoff.
 const RETRY: Duration = Duration::from_secs(2);

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use tidemill_broker_base::error::RequestError;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::StreamTask;
-use crate::error::RequestError;
 
 /// A read to the end fails once it has been unable to deliver for this long. That outlasts a transaction's default timeout.
 const MAX_STALL: Duration = Duration::from_secs(90);

@@ -6,27 +6,27 @@ use std::{
 };
 
 use futures::future::{AbortHandle, Abortable};
+use tidemill_broker_base::{
+    access::RequestContext,
+    api::{Isolation, OffsetSpec},
+    error::RequestError,
+    memory::Charge,
+};
 use tidemill_group::{Assignment, Crashes};
 use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
 use super::{Event, StreamTask};
-use crate::{
-    access::RequestContext,
-    api::{Isolation, OffsetSpec},
-    error::RequestError,
-    memory::Charge,
-    messages::{
-        Messages,
-        consume::{
-            chunk::Chunk,
-            fetch::{FetchTerms, Fetched, Wanted, fetch},
-            positions::Grant,
-            start,
-            stream::{
-                options::StreamOptions,
-                schedule::{Candidate, FetchLane},
-            },
+use crate::messages::{
+    Messages,
+    consume::{
+        chunk::Chunk,
+        fetch::{FetchTerms, Fetched, Wanted, fetch},
+        positions::Grant,
+        start,
+        stream::{
+            options::StreamOptions,
+            schedule::{Candidate, FetchLane},
         },
     },
 };

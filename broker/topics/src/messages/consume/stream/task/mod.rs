@@ -20,6 +20,9 @@ use futures::{
     future::{AbortHandle, BoxFuture},
     stream::FuturesUnordered,
 };
+use tidemill_broker_base::{
+    access::RequestContext, api::ConsumeProgress, error::RequestError, memory::Charge,
+};
 use tidemill_group::HandlerReport;
 use tidemill_types::{ErrorCode, PartitionId, TopicName};
 use tokio::{
@@ -39,24 +42,18 @@ use super::{
     outputs::{Admitted, Committer},
     schedule::{FetchLane, FetchSchedule},
 };
-use crate::{
-    access::RequestContext,
-    api::ConsumeProgress,
-    error::RequestError,
-    memory::Charge,
-    messages::{
-        Messages,
-        consume::{
-            MAX_PARTITIONS, TICK,
-            demand::check_stall,
-            failures::Failures,
-            fetch::{Fetched, Wanted},
-            marks::{Checked, Marks},
-            member::{Held, Membership},
-            positions::Grant,
-            renewal::Renewal,
-            topics::{FollowedTopics, all_partitions},
-        },
+use crate::messages::{
+    Messages,
+    consume::{
+        MAX_PARTITIONS, TICK,
+        demand::check_stall,
+        failures::Failures,
+        fetch::{Fetched, Wanted},
+        marks::{Checked, Marks},
+        member::{Held, Membership},
+        positions::Grant,
+        renewal::Renewal,
+        topics::{FollowedTopics, all_partitions},
     },
 };
 

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tidemill_broker_base::{
+    api::{Delivered, PartitionAssignment, PartitionDelivery},
+    error::RequestError,
+};
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::StreamTask;
-use crate::{
-    api::{Delivered, PartitionAssignment, PartitionDelivery},
-    error::RequestError,
-    messages::consume::{
-        RESPONSE_BYTES,
-        chunk::{Chunk, RECORD_OVERHEAD, Room, Stop, counted_size},
-        stream::{Demand, assignments::Notices, resumption::encode},
-    },
+use crate::messages::consume::{
+    RESPONSE_BYTES,
+    chunk::{Chunk, RECORD_OVERHEAD, Room, Stop, counted_size},
+    stream::{Demand, assignments::Notices, resumption::encode},
 };
 
 /// The size of one delivery, unless a single record or batch is larger.

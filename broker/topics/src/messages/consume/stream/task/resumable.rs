@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidemill_broker_base::{api::Delivered, error::RequestError};
 use tidemill_group::Hold;
 use tokio::sync::mpsc;
 
 use super::StreamTask;
-use crate::{
-    api::Delivered,
-    error::RequestError,
-    messages::consume::stream::{
-        Demand, End,
-        resumption::{ResumeToken, encode},
-    },
+use crate::messages::consume::stream::{
+    Demand, End,
+    resumption::{ResumeToken, encode},
 };
 
 /// How long a member whose connection has closed waits for its client. A proxy's cut looks like a crash.

@@ -2,22 +2,22 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemill_broker_base::{
+    api::{CommittedOutputs, ConsumeProgress},
+    deadline::Deadline,
+    error::RequestError,
+    routing::RetryPolicy,
+};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{Event, StreamTask};
-use crate::{
-    api::{CommittedOutputs, ConsumeProgress},
-    deadline::Deadline,
-    error::RequestError,
-    messages::{
-        consume::stream::{
-            assignments::{CommitOutcome, Uncommitted},
-            outputs::{Admitted, Committer, Input, Progress, admit},
-        },
-        token::Token,
+use crate::messages::{
+    consume::stream::{
+        assignments::{CommitOutcome, Uncommitted},
+        outputs::{Admitted, Committer, Input, Progress, admit},
     },
-    routing::RetryPolicy,
+    token::Token,
 };
 
 /// A stream whose commits have failed for this long ends with their error, so that its client sees it and can try another broker.
