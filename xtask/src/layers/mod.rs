@@ -3,6 +3,7 @@
 //! and no type of the core has too many methods.
 
 mod bench_modules;
+mod contexts;
 mod core_modules;
 mod imports;
 mod methods;
@@ -19,6 +20,7 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
     let mut violations: Vec<String> = rules::check(&members).iter().map(ToString::to_string).collect();
     violations.extend(resolved::check(workspace)?);
     violations.extend(core_modules::check(workspace)?);
+    violations.extend(contexts::check(workspace)?);
     violations.extend(bench_modules::check(workspace)?);
     for violation in &violations {
         println!("layers: {violation}");
