@@ -104,7 +104,7 @@ impl Command<'_> {
             let status = child.wait().await?;
             let lines: Vec<&str> = stderr
                 .lines()
-                .map(str::trim)
+                .map(|line| without_log_header(line).trim())
                 .filter(|line| !line.is_empty() && !line.starts_with('#'))
                 .collect();
             let message = if lines.is_empty() { status.to_string() } else { lines.join(" ") };
@@ -119,6 +119,13 @@ impl Command<'_> {
     }
 }
 
+/// kubectl begins an error with the time, its process and a place in its source, such as `run.go:72]`.
+fn without_log_header(line: &str) -> &str {
+    let header =
+        line.split_once("] ").filter(|(header, _)| header.starts_with('E') && header.contains(".go:"));
+    header.map_or(line, |(_, message)| message)
+}
+
 async fn text(pipe: Option<impl AsyncRead + Unpin>, max_bytes: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     if let Some(pipe) = pipe {
@@ -129,4 +136,15 @@ async fn text(pipe: Option<impl AsyncRead + Unpin>, max_bytes: u64) -> io::Resul
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     tidemill_types::text::decode(&bytes).map_err(|error| io::Error::other(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_log_header;
+
+    #[test]
+    fn only_the_header_of_a_log_line_is_removed() {
+        assert_eq!(without_log_header("E0110 06:39:26.334863 29407 run.go:72] no file"), "no file");
+        assert_eq!(without_log_header("Error: [a] is invalid"), "Error: [a] is invalid");
+    }
 }
