@@ -64,7 +64,7 @@ pub(super) async fn run(
         return Ok(());
     }
     let why = format!(
-        "{left} messages were not moved: their queue is at its length limit, they have no queue to return to, they would expire there before its delay ends, or its topic is compacted or refuses them"
+        "{left} messages were not moved: their queue is deleted or at its length limit, they have no queue to return to, they would expire there before its delay ends, or its topic is compacted or refuses them"
     );
     Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState).help(
         "repeat the command when their queue has room, name a destination with --to, add --group for a consumer group's dead letters, or receive the messages",
