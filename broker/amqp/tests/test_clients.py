@@ -14,6 +14,8 @@ from support import APPS, CLIENTS, background, run, run_python_suite
 GO_NEVER = "Issue136"
 # A test with one of these in its source would dial an address that is not ours.
 GO_OTHER_ADDRESS = r"localhost|127\.0\.0\.1|5672|amqps?://|utils\."
+# It allows 100 ms for the first write to a new queue.
+GO_TIMED = "TestRabbitMQQueueTTLGet"
 # These dial a closed port.
 KOMBU_NEVER = ["test_failed_", "test_PyAMQPFailover", "test_PyAMQPAutoRetry"]
 # These sleep, or allow one second for several requests.
@@ -22,10 +24,12 @@ KOMBU_TIMED = ["test_PyAMQPTimeToLive", "test_PyAMQPEventLoop", "test_PyAMQPCons
 CELERY = [sys.executable, "-m", "celery", "--app=celery_app"]
 
 
-def test_go_client(cluster):
+def test_go_client(cluster, request):
     source = (CLIENTS / "go/integration_test.go").read_text()
     bodies = dict(re.findall(r"^func (Test\w+)\(t \*testing\.T\) \{$(.*?)^\}$", source, re.M | re.S))
     names = [name for name, body in bodies.items() if GO_NEVER not in name and not re.search(GO_OTHER_ADDRESS, body)]
+    if not request.config.getoption("--full"):
+        names.remove(GO_TIMED)
     print("left out:", *sorted(bodies.keys() - set(names)))
     command = [CLIENTS / "go/integration.test", "-test.v", "-test.timeout=8m", f"-test.run=^({'|'.join(names)})$"]
     output = run(command, cwd=CLIENTS / "go", env=os.environ | {"AMQP_URL": f"amqp://guest:guest@{cluster.amqp}/"})
