@@ -56,7 +56,9 @@ pub fn instructions(given: Option<&str>, root: &Path) -> String {
     let found = if given.is_none() { Checkout::read(root) } else { None };
     let commit = given.or(found.as_ref().map(|f| f.commit.as_str())).unwrap_or_default();
     let mut out = format!("cargo:rerun-if-env-changed={VARIABLE}\ncargo:rustc-env={VARIABLE}={commit}\n");
-    for path in found.iter().flat_map(|f| &f.changes) {
+    // A checkout that has no commit yet can get one.
+    let pending = Some(root.join(".git")).filter(|git| given.is_none() && found.is_none() && git.exists());
+    for path in found.iter().flat_map(|f| &f.changes).chain(&pending) {
         out.push_str(&format!("cargo:rerun-if-changed={}\n", path.display()));
     }
     out

@@ -69,6 +69,8 @@ fn what_is_given_wins() {
         assert!(says(unknown).ends_with("\ncargo:rustc-env=TIDEMILL_COMMIT=\n"), "{}", says(unknown));
     }
     git(dir.path(), &["init", "--quiet"]);
+    let watched = format!("\ncargo:rerun-if-changed={}\n", dir.path().join(".git").display());
+    assert!(says(None).ends_with(&watched), "the first commit would go unnoticed");
     git(dir.path(), &["commit", "--quiet", "--allow-empty", "--message=first"]);
     let found = Checkout::read(dir.path()).unwrap();
     let told = says(None);
