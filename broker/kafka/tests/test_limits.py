@@ -49,5 +49,5 @@ def test_a_full_tenant_refuses_records_and_lets_an_open_transaction_commit(clust
         reader.assign([TopicPartition(name, 0, 0)])
         assert poll_until([reader], bool)[0].value() == b"committed"
 
-    limit()
+    limit("--max-stored-bytes=unlimited")
     wait_until("room", lambda: write_error(plain, name) is None)

@@ -26,7 +26,7 @@ const HEADS: [&str; 4] = ["NAME", "PARTITIONS", "QUEUES", "STORED"];
 /// Below `tidemill tenant`.
 #[derive(Debug, Subcommand)]
 pub enum TenantCommand {
-    /// Create a tenant, or replace its names and limits.
+    /// Create a tenant, or change its names and limits. A limit that you leave out stays as it is, and a new tenant has none.
     Set(SetArgs),
     /// List the tenants with their use and limits.
     List(OutputArgs),
@@ -56,18 +56,40 @@ pub struct SetArgs {
     /// Name of its topics and queues, or a prefix that ends in *. Comma-separated or repeated.
     #[arg(long = "names", value_name = "PATTERN", value_delimiter = ',', required = true)]
     names: Vec<String>,
-    /// Name or prefix of the users whose queues with generated names count as its own. Comma-separated or repeated. [default: none]
+    /// Name or prefix of the users whose queues with generated names count as its own. Comma-separated or repeated. An
+    /// empty value removes all. [default: unchanged]
     #[arg(long = "users", value_name = "PATTERN", value_delimiter = ',')]
     users: Vec<String>,
-    /// Most partitions of all its topics. [default: unlimited]
+    /// Most partitions of all its topics, or unlimited. [default: unchanged]
     #[arg(long, value_name = "N", value_parser = count_limit)]
     max_partitions: Option<Limit>,
-    /// Most queues. [default: unlimited]
+    /// Most queues, or unlimited. [default: unchanged]
     #[arg(long, value_name = "N", value_parser = count_limit)]
     max_queues: Option<Limit>,
-    /// Size of one replica on the bookies at which its topics refuse new records. [default: unlimited]
+    /// Size of one replica on the bookies at which its topics refuse new records, or unlimited. [default: unchanged]
     #[arg(long, value_name = "SIZE", value_parser = size_limit)]
     max_stored_bytes: Option<Limit>,
+}
+
+impl SetArgs {
+    /// The tenant with these flags applied to its current state.
+    fn applied_to(self, current: v1::Tenant) -> v1::Tenant {
+        let users = if self.users.is_empty() {
+            current.users
+        } else {
+            self.users.into_iter().filter(|user| !user.is_empty()).collect()
+        };
+        v1::Tenant {
+            name: self.name,
+            topics: self.names.clone(),
+            queues: self.names,
+            users,
+            max_partitions: self.max_partitions.map_or(current.max_partitions, |limit| limit.0),
+            max_queues: self.max_queues.map_or(current.max_queues, |limit| limit.0),
+            max_stored_bytes: self.max_stored_bytes.map_or(current.max_stored_bytes, |limit| limit.0),
+            managed: false,
+        }
+    }
 }
 
 /// The value of a limit's flag, which is `None` for "unlimited".
@@ -97,40 +119,33 @@ pub fn run(global: &Global, command: TenantCommand) -> Result<(), CliError> {
 
 async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError> {
     let users = client.users();
-    let warn_if_managed = async |name: &str| {
+    let find_and_warn_if_managed = async |name: &str| {
         let all = match users.list_tenants().await {
             // The change is then denied too, and the error and the audit log name it instead of this lookup.
             Err(e) if e.code == Some(ErrorCode::PermissionDenied) => Vec::new(),
             listed => listed?,
         };
-        if all.iter().filter_map(|status| status.tenant.as_ref()).any(|t| t.managed && t.name == name) {
+        let found = all.into_iter().filter_map(|status| status.tenant).find(|tenant| tenant.name == name);
+        if found.as_ref().is_some_and(|tenant| tenant.managed) {
             output::note(
                 "the operator manages this tenant and will restore it: change the Cluster's delegation",
             );
         }
-        Ok::<(), CliError>(())
+        Ok::<Option<v1::Tenant>, CliError>(found)
     };
     match command {
         TenantCommand::Set(args) => {
-            warn_if_managed(&args.name).await?;
-            Names::Topics.warn(&args.names);
-            Names::Users.warn(&args.users);
-            let tenant = v1::Tenant {
-                name: args.name.clone(),
-                topics: args.names.clone(),
-                queues: args.names,
-                users: args.users,
-                max_partitions: args.max_partitions.and_then(|limit| limit.0),
-                max_queues: args.max_queues.and_then(|limit| limit.0),
-                max_stored_bytes: args.max_stored_bytes.and_then(|limit| limit.0),
-                managed: false,
-            };
+            let name = args.name.clone();
+            let current = find_and_warn_if_managed(&name).await?;
+            let tenant = args.applied_to(current.unwrap_or_default());
+            Names::Topics.warn(&tenant.topics);
+            Names::Users.warn(&tenant.users);
             users.apply_tenant(tenant).await.map_err(|e| {
                 let mut error = failed(&e);
                 error.why = error.why.replacen("invalid topics ", "invalid --names ", 1);
                 error
             })?;
-            output::print(&format!("tenant {} set\n", args.name))
+            output::print(&format!("tenant {name} set\n"))
         }
         TenantCommand::List(OutputArgs { output }) => {
             let rows = users.list_tenants().await?.into_iter().map(row).collect();
@@ -138,7 +153,7 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
         }
         TenantCommand::Describe { name, output } => describe::run(&client, &name, output).await,
         TenantCommand::Delete { name, confirm } => {
-            warn_if_managed(&name).await?;
+            find_and_warn_if_managed(&name).await?;
             confirm.ask(format!("this deletes tenant {name} and lifts its limits")).await?;
             if !users.delete_tenant(&name).await? {
                 return Err(unknown_tenant("delete tenant", &name));

@@ -228,6 +228,24 @@ fn patterns_and_settings_that_do_nothing_are_reported() -> Result<()> {
 }
 
 #[test]
+fn tenant_set_keeps_what_it_is_not_given() -> Result<()> {
+    let mut cluster = start()?;
+    let set = |flags: &str| -> Result<Value> {
+        stdout(&cluster, &format!("tenant set shop --names shop-* {flags}"))?;
+        let tenants = json(&cluster, "tenant list")?;
+        let (limits, users) = (&tenants[0]["limits"], &tenants[0]["users"]);
+        Ok(serde_json::json!([limits["partitions"], limits["queues"], limits["storedBytes"], users]))
+    };
+    assert_eq!(
+        set("--users app --max-partitions 2 --max-queues 3")?,
+        serde_json::json!([2, 3, null, ["app"]])
+    );
+    assert_eq!(set("--max-stored-bytes 1KiB")?, serde_json::json!([2, 3, 1024, ["app"]]));
+    assert_eq!(set("--max-queues unlimited --users=")?, serde_json::json!([2, null, 1024, []]));
+    cluster.stop()
+}
+
+#[test]
 fn context_list_marks_the_cluster_in_use() -> Result<()> {
     let home = tempfile::tempdir()?;
     let with = |server: Option<&str>, line: &str| {
