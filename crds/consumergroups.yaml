@@ -475,7 +475,7 @@ spec:
                       the members are removed first and rejoin automatically.
                     type: boolean
                   to:
-                    description: "New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z."
+                    description: "New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z. A time only rewinds."
                     maxLength: 40
                     pattern: ^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$
                     type: string

@@ -41,7 +41,7 @@ export function groupsOf(topic) {
 
 /**
  * A dialog whose first confirmation shows the changes, and whose second one makes them.
- * `plan` requests the preview, and `apply` gets it and returns the text of the result. `option` is a further field.
+ * `plan` requests the preview, and `apply` gets it and returns the text of the result. `option` holds further fields.
  */
 function previewed(name, { label, input, option, verb, plan, apply }) {
   let shown = null;
@@ -73,8 +73,12 @@ function resetOffsets(name) {
   return action("Reset offsets", () => {
     const input = h("input", { required: true, placeholder: "earliest, latest, 120, -1h" });
     const rewindOnly = h("input", { type: "checkbox" });
-    const option = h("label", { class: "check" }, rewindOnly, "Only rewind: move no partition forward");
-    const reset = (execute) => act("reset", { name, to: input.value, rewindOnly: rewindOnly.checked, execute });
+    const allowSkip = h("input", { type: "checkbox" });
+    const option = [
+      h("label", { class: "check" }, rewindOnly, "Only rewind: move no partition forward"),
+      h("label", { class: "check" }, allowSkip, "Allow skipping: let a time move partitions forward"),
+    ];
+    const reset = (execute) => act("reset", { name, to: input.value, rewindOnly: rewindOnly.checked, allowSkip: allowSkip.checked, execute });
     async function apply() {
       const { total, skipped } = await reset(true);
       return `The offsets of ${some(total, "partition")} were reset.${skipped > 0 ? ` That skipped ${some(skipped, "record")}.` : ""}`;

@@ -425,6 +425,17 @@ test("a reset says what it skips, and can be limited to a rewind", async () => {
   await confirm("Reset");
   await see("were reset.");
   assert.match(cli(["group", "describe", "refunding"]), /lag: 2/);
+
+  // A time skips only on request.
+  await click("button", "Reset offsets");
+  await page.getByLabel("To offset or time").fill("2100-01-01T00:00:00Z");
+  await confirm("Preview");
+  await see("Nothing has changed yet.");
+  assert.equal(await page.getByText("This skips").count(), 0);
+  await page.getByLabel("Allow skipping").check();
+  await confirm("Preview");
+  await see("This skips 2 records that the group has not processed.");
+  await confirm("Cancel");
 });
 
 /** Gives up the first record of a topic as a library does. The CLI has no command for that. */

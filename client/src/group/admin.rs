@@ -158,7 +158,8 @@ impl Groups {
     }
 
     /// A declared reset of these topics, or of everything that is committed: carried out once for each id, however often it is
-    /// asked for. `evict` removes the members first. `shown` says for people where it goes to.
+    /// asked for. `evict` removes the members first. `shown` says for people where it goes to. A reset to a time moves no
+    /// partition forward.
     ///
     /// # Errors
     /// As [`Self::reset`]; `STALE_OPERATOR_EPOCH`.
@@ -178,6 +179,7 @@ impl Groups {
                 to: Some(to.to_proto()),
                 once: Some(v1::ResetOnce { id: id.to_owned(), to: shown.to_owned() }),
                 evict,
+                rewind_only: matches!(to, ResetTo::Timestamp(_)),
                 ..v1::ResetOffsetsRequest::default()
             };
             self.send_reset(request).await

@@ -126,7 +126,7 @@ fn shifted_target(committed: Option<i64>, count: &str) -> Result<ResetTarget, Re
 }
 
 /// Shows what a reset would change, and changes it with `execute`. `topic` and `partition` select one partition, which
-/// `shiftBy` moves by a count. With `rewindOnly`, no partition moves forward.
+/// `shiftBy` moves by a count. With `rewindOnly`, no partition moves forward, and a time moves one forward only with `allowSkip`.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
     let described = call.broker.groups().group_overview(&call.ctx, &group).await?;
@@ -148,6 +148,7 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
         None => described.offsets.into_iter().map(|p| p.topic).collect(),
     };
     let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
+    let is_time = matches!(target, ResetTarget::Timestamp(_));
     let request = ResetRequest {
         group,
         topics,
@@ -155,7 +156,7 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
         target,
         once: None,
         evict: false,
-        rewind_only: call.text("rewindOnly") == "true",
+        rewind_only: call.text("rewindOnly") == "true" || (is_time && call.text("allowSkip") != "true"),
         execute,
     };
     let changes = call.broker.groups().reset_offsets_at_coordinator(&call.ctx, request).await?.changes;

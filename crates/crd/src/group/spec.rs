@@ -330,7 +330,7 @@ pub struct Reset {
     /// Identifies the reset. Change it to reset again; applying the same ID again has no effect.
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 64)))]
     pub id: String,
-    /// New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
+    /// New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z. A time only rewinds.
     #[cfg_attr(
         feature = "kube",
         schemars(

@@ -44,6 +44,20 @@ fn a_reset_counts_the_records_that_it_skips_and_a_rewind_skips_none() -> Result<
     let to_time = "group reset g --to 2100-01-01 --execute";
     ensure!(cli(to_time)?.stderr.contains("--allow-skip moves them, which skips 15 records"));
     assert_eq!(committed()?, [Some(5); 3]);
+    // A manifest's reset to a time rewinds, and skips nothing either.
+    let declare = |year: u32| -> Result<Vec<Option<i64>>> {
+        let manifest = format!(
+            "apiVersion: tidemill.dev/v1alpha1\nkind: ConsumerGroup\nmetadata: {{name: declared}}\n\
+             spec: {{clusterRef: {{name: c}}, topics: [t], reset: {{id: r{year}, to: '{year}-01-01T00:00:00Z'}}}}\n"
+        );
+        at(&cluster, &["apply", "-f", "-"], manifest.as_bytes())?.ok()?;
+        column("group reset declared --topic t --to 0", "from")
+    };
+    assert_eq!(declare(2000)?, [0, 2, 0].map(Some));
+    assert_eq!(declare(2100)?, [0, 2, 0].map(Some));
+    cli("group reset declared --to 2100-01-01 --allow-skip --execute")?;
+    assert_eq!(column("group reset declared --to 0", "from")?, [Some(10); 3]);
+    assert_eq!(declare(2001)?, [0, 2, 0].map(Some));
     cli(&format!("{to_time} --allow-skip"))?;
     assert_eq!(committed()?, [Some(10); 3]);
     cli("group reset g --to 2000-01-01 --execute")?;
