@@ -94,7 +94,8 @@ pub struct ProduceArgs {
     /// Print each record's partition and offset, in input order.
     #[arg(long)]
     print_offsets: bool,
-    /// Write all input in one transaction: commit at the end of the input, and abort on an error or a signal. An earlier
+    /// Write all input in one transaction: commit at the end of the input, and abort on an error or a signal. A pipe also
+    /// ends if its writer fails, so save the output of a program that can fail, and pass it with --file. An earlier
     /// producer with the same ID is fenced. [default: no transaction]
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
