@@ -29,7 +29,7 @@ impl Role for Meta {
         ("rebalance-after-ms", "How long a returning broker must be live before partitions move back"),
         (
             "lost-after-ms",
-            "How long a bookie can be down before it is declared lost; applies to one bookie, node or zone at a time",
+            "How long a bookie can be down or stalled before it is declared lost; applies to one bookie, node or zone at a time",
         ),
         (
             "repair-grace-ms",

@@ -152,8 +152,12 @@ impl Memory {
         self.replacements.see(state);
         let table = Arc::new(BookieTable::from_members(state.members()).with_topics(state.topics()));
         let mut pass = Pass { table: table.clone(), ..Pass::default() };
-        for bookie in self.away.lost(state, self.settings.lost_after, now) {
-            tracing::warn!(%bookie, "a bookie has been unreachable for longer than lost-after-ms: it is declared lost");
+        for member in self.away.lost(state, self.settings.lost_after, now) {
+            let bookie = member.id;
+            tracing::warn!(%bookie, "a bookie has been unreachable or stalled for longer than lost-after-ms: it is declared lost");
+            // A stalled bookie still renews its session, and only a bookie without one can be declared lost.
+            pass.commands
+                .extend(member.session.map(|session| Command::ExpireSession { session, member: bookie }));
             let (state, restarting) = (BookieState::Lost, false);
             pass.commands.push(Command::SetMemberState { member: bookie, state, restarting });
         }

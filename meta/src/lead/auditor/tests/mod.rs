@@ -6,6 +6,7 @@ mod drains;
 mod read_only;
 mod room;
 mod spread;
+mod stalled;
 
 use std::time::Duration;
 
