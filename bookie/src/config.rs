@@ -89,6 +89,10 @@ pub struct BookieConfig {
     /// a pod, whose readiness lets the next one be evicted. On a machine, the rebuild may not begin for an hour.
     #[serde(skip)]
     pub waits_for_refill: bool,
+    /// Whether the bookie refuses empty disks until the bookie that it would replace is declared lost. This is no setting: it is
+    /// true on a machine, where a disk that is not mounted looks like an empty one.
+    #[serde(skip)]
+    pub may_lack_its_mount: bool,
 }
 
 impl Default for BookieConfig {
@@ -128,6 +132,7 @@ impl Default for BookieConfig {
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),
             scrub_bytes_per_second: defaults::SCRUB_BYTES_PER_SECOND,
             waits_for_refill: false,
+            may_lack_its_mount: false,
         }
     }
 }

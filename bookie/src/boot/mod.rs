@@ -75,6 +75,9 @@ pub(crate) async fn run(
 
     // No cookie is touched before the earlier process is gone: a healthy bookie that has to wait here would look cut off.
     let known = quorum.known(report.bookie).await?;
+    if report.fresh && core.config.may_lack_its_mount {
+        predecessor::check_given_up(&quorum.members().await?, &core.config, &core.config.endpoint(addr))?;
+    }
 
     let scanned = disks::write_pending(scanned, cluster, incarnation).await?;
     let rules = word::BootRules::default();

@@ -109,6 +109,19 @@ impl<'a> Quorum<'a> {
         .await
     }
 
+    /// All members of the cluster.
+    pub(super) async fn members(&self) -> Result<Vec<Member>, Ended> {
+        let client = self.client;
+        self.until(|| async move {
+            match client.read(&Query::Members).await {
+                Ok((Answer::Members(all), _)) => Try::Done(all),
+                Ok((other, _)) => Try::Again(format!("unexpected response: {other:?}")),
+                Err(e) => no_answer(&e),
+            }
+        })
+        .await
+    }
+
     /// Step 3: the quorum learns the pending incarnation and says how to serve.
     pub(super) async fn bookie_boot(&self, spec: &BookieSpec) -> Result<BookieBoot, Ended> {
         let client = self.client;

@@ -106,6 +106,11 @@ impl Role for Bookie {
         Some(super::allocator::for_bookie(super::allocator::cpus()))
     }
 
+    fn runs_without_up(config: &mut BookieConfig) {
+        // A pod does not start without its volumes, and `up` keeps its bookies in the same directory as their quorum.
+        config.may_lack_its_mount = !is_in_pod();
+    }
+
     fn check(config: &BookieConfig) -> Result<(), CliError> {
         config.check().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
     }
@@ -115,9 +120,7 @@ impl Role for Bookie {
         sup: &Supervisor,
         metrics: &Metrics,
     ) -> Result<BookieHandle, CliError> {
-        // The kubelet sets this in every pod, so no pod template has to change, and none has a flag that 0.6.0 rejects.
-        let waits_for_refill = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-        let config = BookieConfig { waits_for_refill, ..config };
+        let config = BookieConfig { waits_for_refill: is_in_pod(), ..config };
         let start = || tidemill_bookie::start(config.clone(), sup, metrics);
         predecessor::after(sup, Self::NAME, start, |e| matches!(e, BookieError::Held(_)))
             .await
@@ -131,4 +134,9 @@ impl Role for Bookie {
     fn describe(handle: &BookieHandle) -> String {
         format!("bookie {} on {}", handle.id(), handle.addr())
     }
+}
+
+fn is_in_pod() -> bool {
+    // The kubelet sets this in every pod, so no pod template has to change, and none has a flag that 0.6.0 rejects.
+    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
 }

@@ -164,6 +164,9 @@ async fn serve<R: Role>(args: &RoleFlags, mut config: R::Config) -> Result<(), C
     health.waits_for("start", "the process is starting");
     let sup = Supervisor::new(health.clone());
     signals::watch(&sup, args.exit_with_parent)?;
+    if !args.exit_with_parent {
+        R::runs_without_up(&mut config);
+    }
     let metrics = process_metrics();
     // The HTTP server has a supervisor of its own: it answers until the role has drained.
     let pages = Supervisor::new(health.clone());

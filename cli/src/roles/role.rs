@@ -41,6 +41,8 @@ pub(crate) trait Role {
     }
     /// Notes that [`Self::routes`] are served on this address.
     fn serves_routes(_config: &mut Self::Config, _listen: SocketAddr) {}
+    /// Notes that `tidemill up` did not start the process.
+    fn runs_without_up(_config: &mut Self::Config) {}
     /// Whether it can work with this configuration.
     fn check(config: &Self::Config) -> Result<(), CliError>;
     /// The checks that depend on the process's certificates. [`Self::start`] makes them too.

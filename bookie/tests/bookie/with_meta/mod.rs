@@ -158,3 +158,29 @@ async fn an_emptied_bookie_in_a_pod_is_unready_until_it_is_refilled() {
     bookie.stop().await;
     source.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bookie_without_its_disk_starts_only_once_that_is_declared_lost() {
+    let quorum = Quorum::start().await;
+    let (disks, unmounted, replacement) = (Disks::new(1), Disks::new(1), Disks::new(1));
+    quorum.initialise().await;
+    let on_machine = |disks| BookieConfig { may_lack_its_mount: true, ..config(&quorum, disks) };
+    let (first, broker) = (Bookie::start(on_machine(&disks)).await, quorum.broker().await);
+    let id = first.id();
+    first.stop().await;
+    until("the session to end", async || broker.member(id).await.session.is_none().then_some(())).await;
+
+    let why = Bookie::try_start(on_machine(&unmounted)).await.unwrap().fatal().await;
+    assert!(why.contains(&format!("tidemill admin bookie lost {id}")), "{why}");
+    assert!(!unmounted.dirs[0].join("cookie").exists());
+
+    let mounted = Bookie::start(on_machine(&disks)).await;
+    assert_eq!(mounted.id(), id);
+    mounted.stop().await;
+    until("the session to end", async || broker.member(id).await.session.is_none().then_some(())).await;
+
+    broker.lose(id).await;
+    let new = Bookie::start(on_machine(&replacement)).await;
+    assert_ne!(new.id(), id);
+    new.stop().await;
+}

@@ -87,10 +87,11 @@ fn the_order_of_starts_does_not_matter() -> Result<()> {
 
     roles.start("broker", "broker-0", &[format!("--listen={broker}"), at_meta.clone()])?;
     roles.says("broker-0", 503, "waiting for broker-0/quorum: ")?;
-    for i in 0..3 {
+    let bookies = [free()?, free()?, free()?];
+    for (i, listen) in bookies.iter().enumerate() {
         let name = format!("bookie-{i}");
         let keys =
-            [format!("--listen={}", free()?), format!("--data-dirs={}", roles.path(&name)), at_meta.clone()];
+            [format!("--listen={listen}"), format!("--data-dirs={}", roles.path(&name)), at_meta.clone()];
         roles.start("bookie", &name, &keys)?;
         roles.says(&name, 503, &format!("waiting for the metadata quorum at {meta}"))?;
     }
@@ -113,7 +114,20 @@ fn the_order_of_starts_does_not_matter() -> Result<()> {
     let read = tidemill(&["consume", "t", "--until-end", &server], b"", LIMIT)?.ok()?.stdout;
     ensure!(read == "1\n2\n3\n", "{read:?}");
 
+    unmounted_disk(&mut roles, bookies[1], &at_meta)?;
     foreign_disks(&mut roles)
+}
+
+/// `bookie-1` is started without its disk, and is refused instead of joining as a new bookie.
+fn unmounted_disk(roles: &mut Roles, address: SocketAddr, at_meta: &str) -> Result<()> {
+    roles.stop("bookie-1")?;
+    let (dirs, advertise) =
+        (format!("--data-dirs={}", roles.path("unmounted")), format!("--advertise={address}"));
+    let bookie = ["bookie", "--name=bookie-1", "--listen=127.0.0.1:0", &advertise, &dirs, at_meta];
+    let refused = tidemill(&bookie, b"", LIMIT)?;
+    let says = ["Mount its disk", "tidemill admin bookie lost", "(CONFLICT)"];
+    ensure!(refused.code == Some(4) && says.iter().all(|s| refused.stderr.contains(s)), "{refused:?}");
+    Ok(())
 }
 
 /// The disk of a bookie is brought to another cluster, and one has a damaged cookie: each is refused with what was found and
