@@ -54,7 +54,7 @@ rbac:
   # An operator that watches all namespaces always may.
   readNodes: false
 
-# Create ValidatingAdmissionPolicies that refuse to delete a namespace with the volumes of a Cluster that has spec.backups.
+# Create ValidatingAdmissionPolicies that refuse to delete Tidemill's CRDs, or a namespace with the volumes of a Cluster that has spec.backups.
 # The one that protects the volumes of deleted Clusters is never uninstalled.
 protectNamespaces: true
 

@@ -151,7 +151,7 @@ fn with_architectures(values: &str, builds: &[Build]) -> anyhow::Result<String> 
 fn install_manifest(helm: &Path, packages: &[PathBuf], repository: &str) -> anyhow::Result<String> {
     let mut manifest = format!(
         "# Install with: kubectl apply --server-side -f install.yaml\n\
-         # `kubectl delete -f install.yaml` deletes the CRDs too, and with them every Cluster and Topic.\n\
+         # `kubectl delete -f install.yaml` deletes the operator's namespace too, and with it the CA keys.\n\
          apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n"
     );
     for (chart, package) in CHARTS.iter().zip(packages) {

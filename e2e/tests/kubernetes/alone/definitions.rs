@@ -23,6 +23,7 @@ fn rule_14_an_operator_without_its_definitions_waits_for_them() -> Result<()> {
     Operator::installed()?;
     for kind in KINDS {
         let name = format!("{kind}.tidemill.dev");
+        kubectl(&["annotate", "crd", &name, "tidemill.dev/allow-deletion=true"])?.ok()?;
         kubectl_with(&["delete", "crd", &name, "--timeout=120s"], b"", LIMIT)?.ok()?;
     }
     let says = without_definitions();
@@ -33,6 +34,20 @@ fn rule_14_an_operator_without_its_definitions_waits_for_them() -> Result<()> {
     let says = says?;
     Namespace::with_cluster("defined", Size::SMALL)?;
     seen(format!("an operator without definitions: {says}; installed while it ran: a Cluster is Ready"))
+}
+
+#[test]
+fn a_definition_is_not_deleted_without_an_annotation() -> Result<()> {
+    let _alone = Turn::alone()?;
+    Operator::installed()?;
+    // Waits, because admission reads a cache of the API server.
+    let refusal = until("the policy to refuse the deletion", LIMIT, || {
+        let done = kubectl(&["delete", "crd", "topics.tidemill.dev", "--dry-run=server"])?;
+        let advice = "kubectl annotate crd topics.tidemill.dev tidemill.dev/allow-deletion=true";
+        ensure!(done.code == Some(1) && done.stderr.contains(advice), "{done:?}");
+        Ok(Some(done.stderr))
+    })?;
+    seen(format!("the deletion of a definition is refused: {}", refusal.trim()))
 }
 
 /// What a new operator waits for.

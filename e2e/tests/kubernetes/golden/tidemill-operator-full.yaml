@@ -1288,6 +1288,36 @@ spec:
           regex: (https)
           targetLabel: __scheme__
 ---
+# Source: tidemill-operator/templates/crd-policy.yaml
+# Deleting a CRD deletes all its objects, and the operator would then delete their topics and users.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: tidemill-operator-keep-crds
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.6.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["apiextensions.k8s.io"]
+        apiVersions: ["v1"]
+        operations: ["DELETE"]
+        resources: ["customresourcedefinitions"]
+  matchConditions:
+    - name: tidemill
+      expression: oldObject.metadata.name.endsWith('.tidemill.dev')
+  validations:
+    - expression: oldObject.metadata.?annotations[?'tidemill.dev/allow-deletion'].orValue('') == 'true'
+      reason: Forbidden
+      messageExpression: >-
+        'this deletes every object of the kind in all namespaces. To do that, uninstall the Tidemill operator or first run: kubectl annotate crd ' +
+        oldObject.metadata.name + ' tidemill.dev/allow-deletion=true'
+---
 # Source: tidemill-operator/templates/namespace-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1392,6 +1422,22 @@ spec:
       message: the Tidemill operator may write only Secrets whose type starts with tidemill.dev/
     - expression: oldObject == null || oldObject.type.startsWith('tidemill.dev/')
       message: the Tidemill operator may change only Secrets whose type starts with tidemill.dev/
+---
+# Source: tidemill-operator/templates/crd-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: tidemill-operator-keep-crds
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.6.0
+spec:
+  policyName: tidemill-operator-keep-crds
+  validationActions: ["Deny"]
+
 ---
 # Source: tidemill-operator/templates/namespace-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
