@@ -191,7 +191,7 @@ async fn check_new_keys(secure: &SecureCluster, issued: &[Issued]) -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backups_and_the_bucket_hold_no_secret_key_and_restore_everything_else() -> Result<()> {
+async fn backups_and_the_bucket_omit_secret_keys_on_request_and_restore_everything_else() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let [bucket, folder, file, survivor] =
         ["bucket", "backups", "export", "survivor"].map(|name| dir.path().join(name).display().to_string());
@@ -246,6 +246,10 @@ async fn backups_and_the_bucket_hold_no_secret_key_and_restore_everything_else()
     metadata(&new, &format!("export {}", new.cluster.root().join("export").display()))?;
     new.cluster.await_line(&["audit", "export metadata", "secret keys: included"])?;
     new.cluster.stop()?;
+
+    // The new cluster lacks the setting, so its export has the SQS secret key that was presented again.
+    let presented = &issued.last().context("no user")?.key;
+    assert!(contains(&[new.cluster.root().join("export")], presented.as_bytes())?);
 
     let mut all = [users, stored_users(&new)?].concat();
     for backup in [&bucket, &folder] {
