@@ -36,6 +36,12 @@ pub(crate) trait LedgerSource: Send + Sync {
     }
 }
 
+/// Consecutive entries that a lookup has read, at least one.
+pub(crate) enum Window {
+    Heads(Vec<EntryHead>),
+    Entries(Vec<Entry>),
+}
+
 /// A ledger that is open for reading. See the contract of [`LedgerSource`].
 pub(crate) trait ReadHandle: Send + Sync {
     fn ledger(&self) -> LedgerId;
@@ -63,6 +69,17 @@ pub(crate) trait ReadHandle: Send + Sync {
 
     /// Reads headers and envelopes of `from..=to`, without the bodies.
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>>;
+
+    /// Reads `from..=to` for a lookup that wants one of these entries. Where a second request would cost more than the bodies, it
+    /// returns whole entries, about `max_bytes` in all. It starts no download of later entries.
+    fn read_window(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        _max_bytes: usize,
+    ) -> BoxFuture<'_, Result<Window, ReadError>> {
+        async move { Ok(Window::Heads(self.read_heads(from, to).await?)) }.boxed()
+    }
 }
 
 impl dyn ReadHandle + '_ {
@@ -134,5 +151,18 @@ impl ReadHandle for LedgerReader {
 
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {
         LedgerReader::read_heads(self, from, to).boxed()
+    }
+
+    fn read_window(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<Window, ReadError>> {
+        async move {
+            let run = LedgerReader::read_range(self, from, to, max_bytes).await?;
+            Ok(Window::Entries(run.to_entries()))
+        }
+        .boxed()
     }
 }

@@ -12,7 +12,7 @@ use tidemill_offload::ObjectReader;
 use tidemill_types::{EntryId, EntryRun, LedgerId, LedgerRecord, PackedRun, PartitionId};
 
 use super::{Tier, TierError, lookup::Location};
-use crate::source::{BookieSource, LedgerSource, ReadHandle};
+use crate::source::{BookieSource, LedgerSource, ReadHandle, Window};
 
 pub(crate) struct TieredSource {
     pub(crate) bookies: BookieSource,
@@ -68,6 +68,11 @@ struct Object {
 }
 
 impl Object {
+    async fn read_heads(&self, from: EntryId, to: EntryId) -> Result<Vec<EntryHead>, TierError> {
+        let heads = self.reader.read_heads(from, to).await?;
+        Ok(heads.into_iter().map(|(header, envelope)| EntryHead { header, envelope }).collect())
+    }
+
     /// Prefetches the next ledger if a read of `from..=to` is near the end of this one.
     fn prefetch_next(&self, from: EntryId, to: EntryId) {
         // A read of a single entry is a lookup, after which nobody continues into the next ledger.
@@ -194,10 +199,20 @@ impl ReadHandle for Handle {
 
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {
         let to = to.max(from).min(self.last);
-        let from_object = move |object: Arc<Object>| async move {
-            let heads = object.reader.read_heads(from, to).await?;
-            Ok(heads.into_iter().map(|(header, envelope)| EntryHead { header, envelope }).collect())
-        };
+        let from_object = move |object: Arc<Object>| async move { object.read_heads(from, to).await };
         self.read_either(from, self.bookies.read_heads(from, to), from_object).boxed()
+    }
+
+    fn read_window(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<Window, ReadError>> {
+        let to = to.max(from).min(self.last);
+        // The bodies are in the block that is cached for the headers, and a range read would download further blocks.
+        let from_object =
+            move |object: Arc<Object>| async move { object.read_heads(from, to).await.map(Window::Heads) };
+        self.read_either(from, self.bookies.read_window(from, to, max_bytes), from_object).boxed()
     }
 }

@@ -48,9 +48,9 @@ async fn look_up(c: &Cluster, log: &Arc<PartitionLog>, times: &[i64], ms: i64) -
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lookup_among_small_batches_reads_a_few_headers_and_one_entry() {
+async fn a_lookup_among_small_batches_takes_one_read_if_the_ledger_has_an_index() {
     let times: Vec<i64> = (0..1_200).map(|n| NOW_MS + n / 3).collect();
-    for (ledger, max_reads) in [(Ledger::Open, 2), (Ledger::Closed, 2), (Ledger::Recovered, 3)] {
+    for (ledger, max_reads) in [(Ledger::Open, 1), (Ledger::Closed, 1), (Ledger::Recovered, 3)] {
         let (c, _b, log) = filled(ledger, &times, 60).await;
         let (first_reads, _) = look_up(&c, &log, &times, NOW_MS + 200).await;
         assert!(first_reads <= max_reads + 1, "{ledger:?}: {first_reads} reads");
@@ -58,6 +58,17 @@ async fn a_lookup_among_small_batches_reads_a_few_headers_and_one_entry() {
             let (reads, bytes) = look_up(&c, &log, &times, ms).await;
             assert!(reads <= max_reads && bytes < 32 << 10, "{ledger:?}, {ms}: {reads} reads, {bytes} bytes");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lookup_continues_after_a_read_that_ends_at_its_byte_limit() {
+    // Three of these batches share a range of the index, and a read ends after two.
+    let times: Vec<i64> = (0..12).map(|n| NOW_MS + n).collect();
+    let (c, _b, log) = filled(Ledger::Open, &times, 31_000).await;
+    for ms in &times {
+        let (reads, bytes) = look_up(&c, &log, &times, *ms).await;
+        assert!(reads <= 2 && bytes < 128 << 10, "{ms}: {reads} reads, {bytes} bytes");
     }
 }
 

@@ -7,12 +7,15 @@ use tidemill_types::{Entry, EntryId, LedgerId, Offset};
 use super::{Reader, time_search::TimeSearch};
 use crate::{
     FetchError, ListedOffset, OffsetSpec, StoredBatch,
+    envelope::Envelope,
     partition::entries::{STORED_LIMITS, envelope_of, fetch_error, stored_batches},
-    source::ReadHandle,
+    source::Window,
 };
 
 /// Bytes of the tail cache that a lookup by time searches before it asks a bookie: twice the spacing of an index.
 const CACHED_BYTES: usize = 128 << 10;
+/// Bytes of whole entries that a lookup reads at once. From 64 KiB on, a bookie would queue the read with those of replays.
+const WINDOW_BYTES: usize = 60 << 10;
 
 /// A record that a lookup by time has found, and its batch.
 pub(super) type Hit = (ListedOffset, StoredBatch);
@@ -80,23 +83,21 @@ impl Reader<'_> {
             return Ok(Some(hit));
         }
         let mut search = TimeSearch::new(ms, log_start, around, handle.last_entry(), last_ms);
+        let is_indexed = around.0.or(around.1).is_some();
         while let Some((first, last)) = search.window() {
-            let mut envelopes = Vec::new();
-            // Large entries each have a position in the index, so their headers need no read of their own.
-            let mut whole = None;
-            if first == last {
-                let entry = read_entry(&*handle, first, log_start).await?;
-                envelopes.push((first, envelope_of(&entry.envelope())?));
-                whole = Some(entry);
+            let window = if first == last {
+                handle.read(first).await.map(|entry| Window::Entries(vec![entry]))
+            } else if is_indexed && !search.is_scanning() {
+                // Only small entries share a range of the index, so their bodies cost less than a second request.
+                handle.read_window(first, last, WINDOW_BYTES).await
             } else {
-                for head in handle.read_heads(first, last).await.map_err(|e| fetch_error(&e, log_start))? {
-                    envelopes.push((head.header.entry, envelope_of(&head.envelope)?));
-                }
-            }
-            for candidate in search.advance(&envelopes) {
-                let entry = match whole.take() {
+                handle.read_heads(first, last).await.map(Window::Heads)
+            };
+            let window = window.map_err(|e| fetch_error(&e, log_start))?;
+            for candidate in search.advance(&envelopes_of(&window)?) {
+                let entry = match entry_in(&window, candidate) {
                     Some(entry) => entry,
-                    None => read_entry(&*handle, candidate, log_start).await?,
+                    None => handle.read(candidate).await.map_err(|e| fetch_error(&e, log_start))?,
                 };
                 if let Some(hit) = first_hit(stored_batches(&entry, log_start)?, ms, log_start) {
                     return Ok(Some(hit));
@@ -107,8 +108,17 @@ impl Reader<'_> {
     }
 }
 
-async fn read_entry(handle: &dyn ReadHandle, entry: EntryId, offset: Offset) -> Result<Entry, FetchError> {
-    handle.read(entry).await.map_err(|e| fetch_error(&e, offset))
+fn envelopes_of(window: &Window) -> Result<Vec<(EntryId, Envelope)>, FetchError> {
+    let parse = |entry: EntryId, bytes: &[u8]| envelope_of(bytes).map(|envelope| (entry, envelope));
+    match window {
+        Window::Heads(heads) => heads.iter().map(|head| parse(head.header.entry, &head.envelope)).collect(),
+        Window::Entries(entries) => entries.iter().map(|e| parse(e.header().entry, &e.envelope())).collect(),
+    }
+}
+
+fn entry_in(window: &Window, id: EntryId) -> Option<Entry> {
+    let Window::Entries(entries) = window else { return None };
+    entries.iter().find(|entry| entry.header().entry == id).cloned()
 }
 
 fn first_hit(batches: Vec<StoredBatch>, ms: i64, from: Offset) -> Option<Hit> {

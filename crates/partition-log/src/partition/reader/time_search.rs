@@ -1,6 +1,6 @@
-//! Decides which entry headers of a ledger a lookup by time reads. It does no I/O.
+//! Decides which entries of a ledger a lookup by time reads. It does no I/O.
 //!
-//! A request to a bookie costs more than a few dozen headers. So the search reads a window of them, at the place where the time
+//! A request to a bookie costs more than a few dozen small entries. So the search reads a window of them, at the place where the time
 //! would be if the timestamps rose evenly.
 
 use tidemill_types::{EntryId, Offset};
@@ -10,7 +10,7 @@ use crate::{
     index::Position,
 };
 
-/// The headers of one read.
+/// The entries of one read.
 const WINDOW: i64 = 64;
 /// After this many estimates the search bisects once, which bounds it whatever the timestamps are.
 const ESTIMATES: u32 = 2;
@@ -56,13 +56,18 @@ impl TimeSearch {
         Self { ms, from, last, low, high, reads: 0, scan: WINDOW }
     }
 
+    /// Whether the record was not where the timestamps pointed, so that the search reads on to the end of the ledger.
+    pub(super) fn is_scanning(&self) -> bool {
+        self.low.entry > self.high.entry
+    }
+
     /// The first and the last entry to read next, or `None` at the end of the ledger.
     pub(super) fn window(&self) -> Option<(EntryId, EntryId)> {
         let (low, high) = (self.low.entry, self.high.entry);
         if low > self.last.0 {
             return None;
         }
-        if low > high {
+        if self.is_scanning() {
             return Some((EntryId(low), EntryId(low.saturating_add(self.scan - 1)).min(self.last)));
         }
         let first = (self.estimate() - WINDOW / 2).min(high + 1 - WINDOW).max(low);
@@ -92,7 +97,7 @@ impl TimeSearch {
             return Vec::new();
         };
         self.reads = self.reads.wrapping_add(1);
-        if self.low.entry > self.high.entry {
+        if self.is_scanning() {
             self.scan = self.scan.saturating_mul(8);
         }
         let mut is_reached = false;
