@@ -22,6 +22,8 @@ CONFLUENT_BENCH = Path(__file__).resolve().parents[2] / "sdk/bench/kafka/conflue
 # The records of the lookups have one timestamp for each offset, from this one on.
 FIRST_TIMESTAMP_MS = 1_700_000_000_000
 LOOKUP_BATCHES = 6_000
+# Every kind of lookup is repeated equally often, so that idle CPU time weighs the same in each.
+LOOKUPS = 200
 TOPICS = 2_000
 EVENT_BYTES = 600
 # The partitions that one replay reads. Each has several MiB, because the broker keeps the end that it returned.
@@ -79,12 +81,12 @@ def store_timestamps(session: Session) -> None:
 
 def look_up(session: Session, *, timestamp: int | None = None) -> None:
     """Measure lookups of this special timestamp, or else of random times."""
-    end = session.scaled(LOOKUP_BATCHES)
+    end, count = session.scaled(LOOKUP_BATCHES), session.scaled(LOOKUPS)
     if timestamp is None:
-        offsets = random.Random(session.turn).choices(range(end), k=20)
+        offsets = random.Random(session.turn).choices(range(end), k=count)
         lookups = [(FIRST_TIMESTAMP_MS + offset, offset) for offset in offsets]
     else:
-        lookups = [(LATEST, end)] * 200 if timestamp == LATEST else [(timestamp, end - 1)] * 10
+        lookups = [(timestamp, end if timestamp == LATEST else end - 1)] * count
     # The first request after a start loads the partition.
     session.kafka.offset_at("lookups", LATEST)
     with session.measure(len(lookups)):
