@@ -15,6 +15,8 @@ from costs.session import Meter, Operation, Session, keep_in_flight
 
 LANGUAGES = ("go", "java", "python", "typescript")
 PARTITIONS = 8
+# The backlog of a consumer that takes one message at a time. It must outweigh the start of a worker.
+SINGLE_MESSAGES = 1_000
 
 
 class Program:
@@ -151,7 +153,7 @@ def measure_role(session: Session, language: str, units: int, **arguments: objec
 
 
 def work(language: str, session: Session, **options: int) -> None:
-    messages = session.scaled(2_000 if options else 200)
+    messages = session.scaled(2_000 if options else SINGLE_MESSAGES)
     queue = session.fill(session.new_queue(), messages)
     with measure_role(session, language, messages, role="work", queue=queue, **options) as (program, _meter):
         for _ in range(messages):

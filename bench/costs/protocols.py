@@ -12,7 +12,7 @@ import amqp
 import boto3
 
 from cluster import WAIT_LIMIT_SECONDS, CheckError
-from costs.libraries import bulk_topic
+from costs.libraries import SINGLE_MESSAGES, bulk_topic
 from costs.session import Operation, Session, keep_in_flight
 
 
@@ -72,7 +72,7 @@ def amqp_publish(session: Session) -> None:
 
 
 def amqp_consume(session: Session, *, prefetch: int) -> None:
-    messages = session.scaled(200 if prefetch == 1 else 2_000)
+    messages = session.scaled(SINGLE_MESSAGES if prefetch == 1 else 2_000)
     received: list[Any] = []
     with amqp_queue(session) as (channel, queue):
         session.fill(queue, messages)
