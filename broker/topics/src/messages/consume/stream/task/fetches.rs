@@ -26,13 +26,12 @@ use crate::messages::{
         start,
         stream::{
             options::StreamOptions,
-            schedule::{Candidate, FetchLane},
+            schedule::{Candidate, FetchLane, MAX_FETCH_BYTES, Window},
         },
     },
 };
 
-/// The limits of one fetch, which fills about one response. It reads less while the window has little room.
-const MAX_FETCH_BYTES: u32 = 2 << 20;
+/// A fetch reads less while the window has little room, but may always read this much.
 const MIN_FETCH_BYTES: u32 = 16 << 10;
 const MAX_PARTITION_BYTES: u32 = 1 << 20;
 
@@ -97,8 +96,9 @@ impl StreamTask {
     pub(super) fn start_fetches(&mut self) {
         let now = Instant::now();
         self.needs_plan |= std::mem::take(&mut self.assignments.changes.room);
-        self.needs_plan |= self.schedule.restart_at.take_if(|at| *at <= now).is_some();
-        if !self.needs_plan || self.demand.is_none() || self.assignments.free_bytes() == 0 {
+        let window = Window { size: self.options.window as usize, free: self.assignments.free_bytes() };
+        self.needs_plan |= self.schedule.take_due(window, now);
+        if !self.needs_plan || self.demand.is_none() || window.free == 0 {
             return;
         }
         self.needs_plan = false;
@@ -125,7 +125,7 @@ impl StreamTask {
             }
         }
         drop(full_lanes);
-        for (lane, candidates) in self.schedule.plan(lanes, now) {
+        for (lane, candidates) in self.schedule.plan(lanes, window, now) {
             let named = |c: &Candidate| Some((c.id, names.get(&c.id.topic)?.clone()?, c.offset));
             self.start_fetch(lane, candidates.iter().filter_map(named).collect());
         }

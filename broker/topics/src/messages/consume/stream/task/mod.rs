@@ -249,7 +249,7 @@ impl StreamTask {
 
     fn wake_at(&self) -> Option<Instant> {
         let commit_at = self.assignments.commit_at().filter(|_| !self.is_committing && !self.is_resuming());
-        [commit_at, self.schedule.restart_at, self.stop_at].into_iter().flatten().min()
+        [commit_at, self.schedule.wake_at(), self.stop_at].into_iter().flatten().min()
     }
 
     fn on_membership(&mut self, membership: Membership) -> Result<(), RequestError> {
