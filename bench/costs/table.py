@@ -9,13 +9,17 @@ from pathlib import Path
 
 from cluster import CheckError
 from costs import servers
-from costs.libraries import LANGUAGES
-from costs.session import COLUMNS, Cost, Operation, connect
+from costs.libraries import LANGUAGES, PARTITIONS
+from costs.session import COLUMNS, Cost, Operation, Session, connect
 from costs.stored import Setup
 
 LIMITS = Path(__file__).with_name("limits.toml")
 # A cluster is replaced once each bookie has received this much, so that the whole table needs little disk space.
 CLUSTER_BYTES = 400_000_000
+# The broker's cache of recent records, with the memory in `servers.SETTINGS`.
+CACHE_BYTES = 256 << 20
+# These rows start with a full cache. Otherwise only the first of them in a cluster would pay for its pages.
+FULL_CACHE_ROWS = {f"{interface}/publish 10000" for interface in (*LANGUAGES, "kafka")}
 
 # An operation and the size of its values.
 type Row = tuple[Operation, int]
@@ -49,6 +53,14 @@ def number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.2f}" if value >= 0.1 else f"{value:.2g}"
 
 
+def fill_cache(session: Session, size: int) -> None:
+    """Write values of this size until the cluster has received as much as the broker's cache holds."""
+    missing = CACHE_BYTES - int(session.read_counters()["added_bytes"])
+    if missing > 0:
+        session.size = size
+        session.fill(session.new_topic(PARTITIONS), missing // size)
+
+
 def measure(binary: Path, rows: list[Row], setup: Setup) -> Iterator[tuple[Row, Cost]]:
     """Run the rows. Neighbours that read the same stored data, or none, share a cluster until it is large."""
 
@@ -64,6 +76,8 @@ def measure(binary: Path, rows: list[Row], setup: Setup) -> Iterator[tuple[Row, 
             with servers.start(binary, directory) as cluster, connect(cluster, setup.programs, setup.scale) as session:
                 while left:
                     operation, size = row = left.popleft()
+                    if label(row) in FULL_CACHE_ROWS:
+                        fill_cache(session, size)
                     yield row, operation.cost(session, size)
                     if session.read_counters()["added_bytes"] > CLUSTER_BYTES:
                         break
