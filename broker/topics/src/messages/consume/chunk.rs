@@ -9,7 +9,6 @@ use tidemill_broker_base::{
     error::RequestError,
     metadata::{Metadata, UsagePath},
     metrics::usage::{Direction, Place, UsageMeter},
-    routing::Target,
 };
 use tidemill_partition_log::{Gap, StoredBatch};
 use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Provenance, Records, check::intact};
@@ -86,16 +85,9 @@ impl Chunk {
     }
 
     /// Keeps batches as they are stored, without markers, up to the first that is damaged.
-    ///
-    /// An owner's log has verified each batch when it was produced, and again if it came from a bookie or the bucket. So only
-    /// batches that have crossed the network since then need their CRC computed.
-    pub(super) fn with_stored(mut self, batches: Vec<StoredBatch>, owner: &Target) -> Self {
+    pub(super) fn with_stored(mut self, batches: Vec<StoredBatch>) -> Self {
         for batch in batches {
-            let header = match owner {
-                Target::Local => BatchHeader::parse(&batch.bytes),
-                Target::Remote(_) => intact(&batch.bytes, &Limits { batch: usize::MAX, ..Limits::DEFAULT }),
-            };
-            match header {
+            match intact(&batch.bytes, &Limits { batch: usize::MAX, ..Limits::DEFAULT }) {
                 Ok(header) => {
                     let end = Offset(batch.base_offset.0 + i64::from(header.last_offset_delta) + 1);
                     if !header.attributes.is_control() && header.count > 0 && end > self.next {
@@ -383,18 +375,12 @@ mod tests {
     }
 
     #[test]
-    fn stored_batches_are_taken_whole_up_to_one_that_another_broker_has_sent_damaged() {
+    fn stored_batches_are_taken_whole_up_to_a_damaged_one() {
         let (good, mut bad) = (batch(0, Compression::Gzip), batch(3, Compression::None));
         let mut bytes = bad.bytes.to_vec();
         bytes[100] ^= 1;
         bad.bytes = bytes.into();
-        let batches = vec![good.clone(), bad];
-        assert_eq!(
-            chunk(1).with_stored(batches.clone(), &Target::Local).stored.len(),
-            2,
-            "no CRC is computed"
-        );
-        let mut c = chunk(1).with_stored(batches, &Target::Remote("owner".to_owned()));
+        let mut c = chunk(1).with_stored(vec![good.clone(), bad]);
         let (_, batches, stop) = c.take_stored(&mut Room { records: 9, bytes: 9, is_empty: false });
         assert_eq!((batches, stop, c.next), (vec![], Stop::ResponseFull, Offset(1)));
         let (_, batches, stop) = c.take_stored(&mut Room { records: 9, bytes: 9, is_empty: true });
@@ -409,7 +395,7 @@ mod tests {
         assert!(opened.open(&batches, &mut 0));
         opened.stop_at(Offset(2));
         assert_eq!((take(&mut opened, 9, 9_000), opened.next), ((vec![0, 1], Stop::ChunkEmpty), Offset(2)));
-        let mut stored = chunk(0).with_stored(batches.clone(), &Target::Local);
+        let mut stored = chunk(0).with_stored(batches.clone());
         stored.stop_at(Offset(2));
         let (_, taken, _) = stored.take_stored(&mut Room { records: 9, bytes: 9_000, is_empty: true });
         assert_eq!((taken, stored.next), (vec![(batches[0].clone(), Offset(2))], Offset(2)));

@@ -206,8 +206,8 @@ async fn read(
         match error {
             None if next_offset <= *from && gap.is_none() && batches.is_empty() => {}
             None if !batches.is_empty() && batches.iter().all(|batch| terms.keeps_stored(batch)) => {
-                let stored = chunk(next_offset, gap).with_redriven(redriven).with_stored(batches, target);
-                parts.push((stored, Vec::new()));
+                parts
+                    .push((chunk(next_offset, gap).with_redriven(redriven).with_stored(batches), Vec::new()));
             }
             None => parts.push((chunk(next_offset, gap).with_redriven(redriven), batches)),
             Some(e) if e.code() == ErrorCode::Trimmed && log_start > *from => {
