@@ -6,7 +6,7 @@ metadata:
   name: orders
 spec:
   # Upgrading the operator does not upgrade the cluster; changing this line does.
-  version: 0.6.0
+  version: 0.7.0
   placement:
     nodeSpread: Required
     zoneSpread: Required

@@ -6,4 +6,4 @@
 package tidemill
 
 // Version is the version of this library.
-const Version = "0.6.0"
+const Version = "0.7.0"

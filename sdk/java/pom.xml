@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.tidemill</groupId>
   <artifactId>tidemill</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Tidemill client</name>
   <description>Publishes, consumes and works on queues through any Tidemill broker.</description>
   <licenses>

@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -33,9 +33,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
   annotations:
     example: x
 
@@ -49,9 +49,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
     grafana_dashboard: "1"
 data:
   tidemill-operator.json: |-
@@ -338,9 +338,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
@@ -356,9 +356,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -374,9 +374,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
@@ -392,9 +392,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -414,9 +414,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["tidemill.dev"]
     resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
@@ -483,9 +483,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
@@ -505,9 +505,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: [""]
     resources: ["secrets"]
@@ -525,9 +525,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -546,9 +546,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -567,9 +567,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -588,9 +588,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   clusterIP: None
   selector:
@@ -611,9 +611,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   replicas: 2
   selector:
@@ -625,9 +625,9 @@ spec:
       labels:
         app.kubernetes.io/name: tidemill-operator
         app.kubernetes.io/instance: tidemill-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: tidemill-operator-0.6.0
+        helm.sh/chart: tidemill-operator-0.7.0
         team: data
     spec:
       serviceAccountName: tidemill-operator
@@ -732,9 +732,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   groups:
     - name: tidemill-operator
@@ -1240,9 +1240,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   selector:
     matchLabels:
@@ -1263,9 +1263,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   namespaceSelector:
     matchNames: ["team"]
@@ -1297,9 +1297,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1326,9 +1326,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
   annotations:
     argocd.argoproj.io/sync-options: Delete=false
     helm.sh/resource-policy: keep
@@ -1366,9 +1366,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Ignore
   paramKind:
@@ -1403,9 +1403,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1431,9 +1431,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-keep-crds
   validationActions: ["Deny"]
@@ -1447,9 +1447,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
   annotations:
     argocd.argoproj.io/sync-options: Delete=false
     helm.sh/resource-policy: keep
@@ -1469,9 +1469,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-keep-clusters
   validationActions: ["Deny"]
@@ -1488,9 +1488,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-secrets
   validationActions: ["Deny"]

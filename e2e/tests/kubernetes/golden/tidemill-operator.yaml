@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   podSelector:
     matchLabels:
@@ -33,9 +33,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -47,9 +47,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["tidemill.dev"]
     resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
@@ -115,9 +115,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
@@ -133,9 +133,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: [""]
     resources: ["nodes"]
@@ -153,9 +153,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -171,9 +171,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
@@ -189,9 +189,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -209,9 +209,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -229,9 +229,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -251,9 +251,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
@@ -273,9 +273,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 rules:
   - apiGroups: [""]
     resources: ["secrets"]
@@ -293,9 +293,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -314,9 +314,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -335,9 +335,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   clusterIP: None
   selector:
@@ -359,9 +359,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   replicas: 1
   selector:
@@ -373,9 +373,9 @@ spec:
       labels:
         app.kubernetes.io/name: tidemill-operator
         app.kubernetes.io/instance: tidemill-operator
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: tidemill-operator-0.6.0
+        helm.sh/chart: tidemill-operator-0.7.0
     spec:
       serviceAccountName: tidemill-operator
       enableServiceLinks: false
@@ -396,7 +396,7 @@ spec:
               app.kubernetes.io/instance: tidemill-operator
       containers:
         - name: operator
-          image: tidemill:0.6.0
+          image: tidemill:0.7.0
           imagePullPolicy: IfNotPresent
           command: ["/usr/bin/tidemill-operator"]
           env:
@@ -413,7 +413,7 @@ spec:
             - name: IMAGE_REPOSITORY
               value: "tidemill"
             - name: DEFAULT_VERSION
-              value: "0.6.0"
+              value: "0.7.0"
             - name: CLUSTER_DOMAIN
               value: "cluster.local"
             - name: LOG
@@ -460,9 +460,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -489,9 +489,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
   annotations:
     argocd.argoproj.io/sync-options: Delete=false
     helm.sh/resource-policy: keep
@@ -528,9 +528,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Ignore
   paramKind:
@@ -564,9 +564,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -592,9 +592,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-keep-crds
   validationActions: ["Deny"]
@@ -608,9 +608,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
   annotations:
     argocd.argoproj.io/sync-options: Delete=false
     helm.sh/resource-policy: keep
@@ -630,9 +630,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-keep-clusters
   validationActions: ["Deny"]
@@ -649,9 +649,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.6.0
+    helm.sh/chart: tidemill-operator-0.7.0
 spec:
   policyName: tidemill-operator-secrets
   validationActions: ["Deny"]
