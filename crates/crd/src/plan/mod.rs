@@ -15,6 +15,7 @@ mod difference;
 mod exchange;
 mod gate;
 mod group;
+mod group_difference;
 mod handover;
 mod limits;
 mod mirror;
@@ -33,8 +34,9 @@ pub use exchange::{ExchangePlan, exchange_blocked, exchange_ready, plan_exchange
 pub use gate::ClusterGate;
 pub use group::{
     GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, GroupWish, QueueSeen, TopicPartition,
-    plan_group, plan_group_in, shown_assignor, shown_retention, shown_start,
+    plan_group, plan_group_in,
 };
+pub use group_difference::{shown_assignor, shown_retention, shown_start};
 pub use handover::{HANDOVER, Handover, HandoverObserved, claimant, handover, successor};
 pub use limits::{STORAGE_FULL, WITHIN_LIMITS, limits_condition, storage_condition, tenants};
 pub use mirror::{
