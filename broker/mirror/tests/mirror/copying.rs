@@ -92,6 +92,7 @@ fn records_that_the_source_deletes_before_they_are_copied_are_counted() {
     becomes(&3, || new.log_start("orders", 0));
     assert_eq!(new.values("orders"), "3:b");
     assert_eq!(west.status(|status| Some(status.lost_offsets).filter(|&lost| lost > 0)), 2);
+    assert_eq!(west.lost(), [(0, 2)]);
     west.problem(MirrorProblemKind::RecordsLost, "");
 }
 

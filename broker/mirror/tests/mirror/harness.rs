@@ -16,7 +16,7 @@ use tidemill_proto::v1;
 use tidemill_runtime::net;
 use tidemill_types::{
     Epoch,
-    meta::Adoption,
+    meta::{Adoption, ControlAnswer, ControlQuery},
     mirror::{MirrorPromotion, MirrorSpec, PromotionMode},
     user::NamePattern,
 };
@@ -193,6 +193,14 @@ impl Cluster {
             let current = partitions.iter().filter(|p| p.lag_offsets == Some(0)).map(|p| p.end);
             current.eq(ends.iter().copied()).then_some(())
         });
+    }
+
+    /// The partition and the number of lost offsets, as the quorum stores them. The status has only their sum.
+    pub(crate) fn lost(&self) -> Vec<(u32, u64)> {
+        let query = ControlQuery::Mirrors { after: None, unless_version: None };
+        let (answer, _) = self.run(self.members.quorum.control_query(query)).unwrap();
+        let ControlAnswer::Mirrors(page) = answer else { panic!("not a page of mirrors") };
+        page.topics.iter().flat_map(|topic| &topic.lost).map(|lost| (lost.partition, lost.count)).collect()
     }
 
     /// The value of the first series with this name.
