@@ -277,7 +277,10 @@ impl Tail {
         }
         // One large entry is as new as a small one, so the first does not count.
         let is_near = t.cached.len() - first <= TAIL_ENTRIES
-            && t.cached.range(first + 1..).map(|c| c.bytes).sum::<usize>() <= TAIL_BYTES;
+            && t.cached
+                .range(first + 1..)
+                .try_fold(TAIL_BYTES, |left, c| left.checked_sub(c.bytes))
+                .is_some();
         if is_near { Lag::Tail } else { Lag::Cached }
     }
 

@@ -315,3 +315,14 @@ async fn a_reader_is_behind_if_its_records_are_many_or_not_cached() {
     let (_c, _b, log) = filled(1 << 20).await;
     assert_eq!([ENTRIES - 1, ENTRIES].map(|offset| log.lag(Offset(offset))), [Lag::Stored, Lag::Tail]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_is_behind_if_more_than_a_mebibyte_follows_its_entry() {
+    let c = Cluster::with(|c| c.tail_cache_bytes = 32 << 20);
+    let b = c.broker(1);
+    let (log, value) = (c.serve(&b).await, "v".repeat(200_000));
+    for _ in 0..8 {
+        produce(&log, &value).await;
+    }
+    assert_eq!([1, 2, 7].map(|offset| log.lag(Offset(offset))), [Lag::Cached, Lag::Tail, Lag::Tail]);
+}
