@@ -41,7 +41,7 @@ struct Sides<'a> {
     new: ById<'a>,
     /// The objects of other kinds that are deleted.
     gone: BTreeSet<ObjectId>,
-    /// The HelmReleases that Flux installs anew, each with the reason.
+    /// The HelmReleases that Flux reinstalls, each with the reason.
     reinstalled: BTreeMap<ObjectId, String>,
 }
 

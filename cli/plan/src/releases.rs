@@ -1,4 +1,4 @@
-//! When Flux installs a Helm release anew, and when it packages a chart again.
+//! When Flux reinstalls a Helm release, and when it packages a chart again.
 
 use serde_json::Value;
 

@@ -108,7 +108,7 @@ fn an_overlay_is_planned_by_its_output() -> Result<()> {
 }
 
 #[test]
-fn a_release_that_flux_installs_anew_is_removed() -> Result<()> {
+fn a_release_that_flux_reinstalls_is_removed() -> Result<()> {
     let with = |field| (RELEASE, "  values:", field);
     for field in
         ["  releaseName: a\n  values:", "  storageNamespace: a\n  values:", "  targetNamespace: a\n  values:"]

@@ -30,7 +30,7 @@ impl Replaced<'_> {
     }
 }
 
-/// A UUID that some other pod carries is not replaced, only not registered anew yet.
+/// A UUID that some other pod carries is not replaced, only not registered again yet.
 pub(super) fn bookies<'a>(input: &Input<'a>) -> impl Iterator<Item = Replaced<'a>> {
     let observed = input.observed;
     let members = observed.quorum.iter().flatten().flat_map(|quorum| &quorum.members);

@@ -126,8 +126,8 @@ fn apply(
                 continue;
             }
             _ if live.committed == 0 => continue,
-            (GroupAction::Declare { wish, .. }, None)
-                if is_lower(wish.offsets_retention_ms, live.offsets_retention_ms) =>
+            (GroupAction::Declare { wish: spec, .. }, None)
+                if is_lower(spec.offsets_retention_ms, live.offsets_retention_ms) =>
             {
                 format!("group {name} loses its offsets sooner while it has no members")
             }
