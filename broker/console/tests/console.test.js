@@ -177,8 +177,8 @@ test("dead letters are paged through, and selected ones are redriven or deleted"
   await click("button", "Previous");
   await box(0).waitFor();
   assert.deepEqual([peek("mail", "value"), peek("mail-dead", "value")], [[bodies[50]], bodies.slice(0, 50)]);
-  assert.match(cli(["queue", "delete-messages", "mail-dead", positions[0]]), /1 messages deleted/);
-  assert.match(cli(["queue", "redrive", "mail-dead", `--message=${positions[1]}`]), /1 messages moved/);
+  assert.match(cli(["queue", "delete-messages", "mail-dead", positions[0]]), /1 message deleted/);
+  assert.match(cli(["queue", "redrive", "mail-dead", `--message=${positions[1]}`]), /1 message moved/);
   assert.throws(() => cli(["queue", "delete-messages", "mail-dead", positions[0]]), /it is not in the queue/);
 });
 

@@ -9,6 +9,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
+    progress::{plural, was_or_were},
     stored_name::VirtualHost,
     values::{self, joined_pairs, key_value},
 };
@@ -88,12 +89,13 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: PublishArgs) -> Result
         };
         let Publisher { stored, unroutable, .. } = publisher;
         if !global.quiet && (result.is_ok() || stored > 0) {
-            output::note(&format!("exchange {}: {stored} messages stored", args.name));
+            output::note(&format!("exchange {}: {} stored", args.name, plural(stored as u64, "message")));
         }
         if unroutable == 0 {
             return result;
         }
-        let why = format!("{unroutable} messages reached no queue or topic, and were not stored");
+        let (messages, were) = (plural(unroutable as u64, "message"), was_or_were(unroutable as u64));
+        let why = format!("{messages} reached no queue or topic, and {were} not stored");
         if result.is_err() {
             output::note(&format!("warning: {why}"));
         }

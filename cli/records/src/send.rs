@@ -13,6 +13,7 @@ use tidemill_cli_common::{
     error::{CliError, unreadable},
     global::Global,
     output,
+    progress::plural,
     stored_name::VirtualHost,
     values::{self, joined_pairs, key_value},
 };
@@ -126,7 +127,8 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: SendArgs) -> Result<()
                 0 => String::new(),
                 n => format!(", and {n} dropped as duplicates"),
             };
-            output::note(&format!("queue {}: {} messages stored{duplicates}", args.name, sender.stored));
+            let stored = plural(sender.stored as u64, "message");
+            output::note(&format!("queue {}: {stored} stored{duplicates}", args.name));
         }
         result
     })

@@ -66,7 +66,7 @@ fn a_failing_command_makes_a_dead_letter_that_can_be_redriven() -> Result<()> {
     assert_eq!(dead["body"], "bad");
     assert_eq!(dead["deadLetter"]["error"], "exit status: 3: no good, try 2");
     stdout(&cluster, &format!("release dead {}", dead["receipt"].as_str().context("a receipt")?))?;
-    assert_eq!(stdout(&cluster, "redrive dead")?, "queue dead: 1 messages moved\n");
+    assert_eq!(stdout(&cluster, "redrive dead")?, "queue dead: 1 message moved\n");
     let back = json(&cluster, "receive jobs --wait 60s --ack")?;
     assert_eq!((&back["id"], &back["deliveries"]), (&dead["id"], &1.into()));
 
@@ -130,16 +130,16 @@ fn messages_are_settled_by_receipt_and_bad_input_is_refused() -> Result<()> {
         let counts = json(&cluster, "describe q")?;
         Ok(counts["ownDeadLetters"] == 1 && counts["moving"] == 0)
     })?;
-    assert_eq!(stdout(&cluster, "purge q")?, "queue q: 1 messages purged\n");
+    assert_eq!(stdout(&cluster, "purge q")?, "queue q: 1 message purged\n");
     let counts = json(&cluster, "describe q")?;
     let outcomes = [&counts["accepted"], &counts["purged"], &counts["ownDeadLetters"]];
     assert_eq!(outcomes.map(|count| count.as_u64().unwrap_or(0)), [3, 1, 1]);
     assert_eq!(stdout(&cluster, "peek q --dead-letters -o position")?.lines().count(), 1);
-    assert_eq!(stdout(&cluster, "redrive q --dead-letters")?, "queue q: 1 messages moved\n");
+    assert_eq!(stdout(&cluster, "redrive q --dead-letters")?, "queue q: 1 message moved\n");
     let position = stdout(&cluster, "peek q -o position")?;
     assert_eq!(
         stdout(&cluster, &format!("dead-letter q {}", position.trim()))?,
-        "queue q: 1 messages given up\n"
+        "queue q: 1 message given up\n"
     );
 
     fails(&cluster, "ack q nonsense", 2, "INVALID_RECEIPT")?;

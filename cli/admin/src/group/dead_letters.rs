@@ -1,7 +1,7 @@
 //! The dead letters in `group describe`, with the commands that show and redrive them.
 
 use serde_json::{Value, json};
-use tidemill_cli_common::output;
+use tidemill_cli_common::{output, progress::plural};
 use tidemill_client::{Client, v1};
 use tidemill_types::text::shell_word;
 
@@ -27,7 +27,7 @@ pub(super) async fn describe(client: &Client, group: &str, all: &[v1::GroupDeadL
             text += &format!("  first create a queue: {}\n", on_topic::create_command(topic));
         }
         if let Some(waiting) = waiting {
-            text += &format!("  queue {name} holds {waiting} messages\n");
+            text += &format!("  queue {name} holds {}\n", plural(waiting, "message"));
         }
         text += &format!("  show them: tidemill queue peek {name}\n");
         text += &format!("  handle them again: tidemill queue redrive {name} --group {group}\n");

@@ -1,7 +1,11 @@
 //! Redrives, deletes or gives up the messages at given positions.
 
 use clap::Args;
-use tidemill_cli_common::{error::CliError, output};
+use tidemill_cli_common::{
+    error::CliError,
+    output,
+    progress::{plural, was_or_were},
+};
 use tidemill_client::{ErrorCode, Queues, v1};
 
 use crate::confirm::Confirm;
@@ -22,7 +26,9 @@ pub struct DeleteMessagesArgs {
 
 pub(super) async fn delete(queues: &Queues, args: DeleteMessagesArgs) -> Result<(), CliError> {
     let DeleteMessagesArgs { name, position: positions, confirm, .. } = args;
-    confirm.ask(format!("this deletes {} messages of queue {name}", positions.len())).await?;
+    confirm
+        .ask(format!("this deletes {} of queue {name}", plural(positions.len() as u64, "message")))
+        .await?;
     let response = queues.delete_messages(&name, positions).await?;
     report(&name, ("delete messages of", "deleted"), &response)
 }
@@ -48,12 +54,13 @@ fn report(
     (action, past): (&str, &str),
     response: &v1::ChosenMessagesResponse,
 ) -> Result<(), CliError> {
-    output::print(&format!("queue {name}: {} messages {past}\n", response.done))?;
+    output::print(&format!("queue {name}: {} {past}\n", plural(u64::from(response.done), "message")))?;
     if response.skipped.is_empty() {
         return Ok(());
     }
     let problems: Vec<_> = response.skipped.iter().map(|m| format!("{}: {}", m.position, m.detail)).collect();
-    let why = format!("{} messages were not {past}", problems.len());
+    let skipped = problems.len() as u64;
+    let why = format!("{} {} not {past}", plural(skipped, "message"), was_or_were(skipped));
     Err(CliError::new(format!("{action} queue {name}"), why, ErrorCode::WrongState).list(&problems).help(
         "`tidemill queue peek NAME` shows the state of each message, `tidemill queue pause NAME` stops new leases",
     ))

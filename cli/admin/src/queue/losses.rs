@@ -1,5 +1,6 @@
 //! Describes what a change of a queue's settings can remove.
 
+use tidemill_cli_common::progress::plural;
 use tidemill_client::{Client, ClientError, ErrorCode, Subcode, v1};
 use tidemill_queue::{Options, confirms, deleting_settings, with_overflow_default};
 use tidemill_types::{
@@ -22,9 +23,9 @@ pub fn deletions(queue: &v1::Queue, after: &Settings) -> Vec<Deletion> {
 /// What can be lost if `after` replaces all settings of a described queue. An empty queue counts too, because of its later messages.
 pub(crate) fn of(queue: &v1::Queue, after: &Settings) -> Option<String> {
     let found = deletions(queue, after);
-    let messages = total(&queue.counts.unwrap_or_default());
+    let messages = plural(total(&queue.counts.unwrap_or_default()), "message");
     (!found.is_empty())
-        .then(|| format!("in queue {}, which holds {messages} messages, {}", queue.name, sentence(&found)))
+        .then(|| format!("in queue {}, which holds {messages}, {}", queue.name, sentence(&found)))
 }
 
 /// Whether a restore holds the queue. Its description leaves that out.

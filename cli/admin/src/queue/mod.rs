@@ -20,6 +20,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
+    progress::plural,
     stored_name::VirtualHost,
     table::Output,
 };
@@ -269,7 +270,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                 queue.confirm(&client, "purges").await?;
             }
             let purged = part.of(&queues).purge(&queue.name).await?;
-            output::print(&format!("queue {}: {purged} messages purged\n", queue.name))
+            output::print(&format!("queue {}: {} purged\n", queue.name, plural(purged, "message")))
         }
         Request::Redrive { name, to, message, part, .. } if !message.is_empty() => {
             chosen::redrive(&part.of(&queues), &name, message, to.as_deref()).await
@@ -308,7 +309,10 @@ async fn mention_own_letters(queues: &Queues, name: &str) {
     if !queues.uses_dead_letters()
         && let Ok(v1::Queue { own_dead_letters: count @ 1.., .. }) = queues.describe(name).await
     {
-        output::note(&format!("the queue keeps {count} dead letters; add --dead-letters for those"));
+        output::note(&format!(
+            "the queue keeps {}; add --dead-letters for those",
+            plural(count, "dead letter")
+        ));
     }
 }
 
@@ -366,14 +370,12 @@ impl Confirmed {
             return Ok(());
         }
         let queue = look_up(&client.queues(), &self.name).await?;
-        let messages = total(&queue.counts.unwrap_or_default());
+        let messages = plural(total(&queue.counts.unwrap_or_default()), "message");
         let letters = match queue.own_dead_letters {
-            count @ 1.. if verb == "deletes" => format!(" and {count} dead letters"),
+            count @ 1.. if verb == "deletes" => format!(" and {}", plural(count, "dead letter")),
             _ => String::new(),
         };
-        self.confirm
-            .ask(format!("this {verb} queue {}, which holds {messages} messages{letters}", self.name))
-            .await
+        self.confirm.ask(format!("this {verb} queue {}, which holds {messages}{letters}", self.name)).await
     }
 }
 

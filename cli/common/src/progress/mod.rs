@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 
 use crate::global::Global;
 
-pub use text::{bytes, count, per_second, span, time};
+pub use text::{bytes, count, per_second, plural, span, time, was_or_were};
 
 /// Work that ends sooner shows nothing.
 const SILENT: Duration = Duration::from_secs(1);

@@ -15,6 +15,16 @@ pub fn count(n: u64) -> String {
     out
 }
 
+/// `1 message`, `2 messages`.
+pub fn plural(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// The verb that agrees with [`plural`].
+pub fn was_or_were(number: u64) -> &'static str {
+    if number == 1 { "was" } else { "were" }
+}
+
 /// Whole units per second, rounded down; 0 for no time at all.
 pub fn per_second(n: u64, elapsed: Duration) -> u64 {
     let nanos = elapsed.as_nanos();
@@ -58,6 +68,12 @@ mod tests {
         assert_eq!(per_second(500, Duration::from_millis(250)), 2_000);
         assert_eq!(per_second(500, Duration::ZERO), 0);
         assert_eq!(per_second(u64::MAX, Duration::from_nanos(1)), u64::MAX);
+    }
+
+    #[test]
+    fn only_one_is_singular() {
+        let phrases = [0, 1, 2].map(|n| format!("{} {}", plural(n, "message"), was_or_were(n)));
+        assert_eq!(phrases, ["0 messages were", "1 message was", "2 messages were"]);
     }
 
     #[test]

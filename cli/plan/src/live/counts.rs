@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
 use tidemill_cli_admin::queue::numbers::total;
-use tidemill_cli_common::from::now_ms;
+use tidemill_cli_common::{from::now_ms, progress::plural};
 use tidemill_client::{At, Client, ClientError, ErrorCode, OffsetQuery, v1};
 use tidemill_types::{
     TopicConfig,
@@ -103,10 +103,6 @@ pub(super) async fn fill(client: &Client, timeout: Duration, all: &mut [Observat
         observation.details.extend(lines.into_iter().map(|(_, line)| line));
         observation.records = sum;
     }
-}
-
-pub(super) fn plural(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// The number of deleted records, and a sentence about them.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_admin::{group::retention::expires_by_default, queue::losses};
+use tidemill_cli_common::progress::plural;
 use tidemill_client::{Client, ClientError, ErrorCode, v1};
 use tidemill_crd::{
     ConsumerGroup,
@@ -22,7 +23,7 @@ use tidemill_types::{
 
 use super::{
     Comparison,
-    counts::{Measure, Part, plural},
+    counts::{Measure, Part},
     observation::{Observations, Role},
     state::State,
 };

@@ -98,7 +98,7 @@ fn a_redrive_does_not_report_a_message_that_was_deleted_on_its_way() -> Result<(
         cluster.thaw("bookie-0")?;
         redrive.join().unwrap()
     })?;
-    assert_eq!(redriven.stdout, "queue dead: 1 messages moved\n", "{}", redriven.stderr);
+    assert_eq!(redriven.stdout, "queue dead: 1 message moved\n", "{}", redriven.stderr);
     assert!(redriven.stderr.contains(&format!("{}: ", positions[0])), "{}", redriven.stderr);
     let counts = json(&cluster, "describe dead")?;
     assert_eq!(["redriven", "purged"].map(|key| counts[key].as_u64()), [Some(1); 2]);

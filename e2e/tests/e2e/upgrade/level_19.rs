@@ -100,7 +100,7 @@ fn the_cli_leads_from_a_group_to_its_redrive_which_needs_grants_and_no_kafka_con
     fails(&user(&grants[..1])?, REDRIVE, "the destination of a message")?;
     fails(&user(&grants[1..])?, REDRIVE, grants[0])?;
     let moved = set.run_as(&user(&grants)?, &format!("{REDRIVE} --max 1"), "")?;
-    assert_eq!(moved, "queue a-dead: 1 messages moved to group a-billing\n");
+    assert_eq!(moved, "queue a-dead: 1 message moved to group a-billing\n");
 
     let join = ConsumerGroupHeartbeatRequest {
         group: "a-billing".into(),

@@ -18,7 +18,7 @@ pub(super) fn check(set: &Set<'_>) -> Result<()> {
     assert_eq!(exchange["type"], "consistent-hash");
     assert_eq!(exchange["settings"]["exchange.hash.header"], "customer");
     let unrouted = set.run(r#"exchange publish @filtered {"a":{"b":2}} {"a":{"b":1}}"#).err();
-    assert!(unrouted.is_some_and(|error| format!("{error:#}").contains("1 messages reached no queue")));
+    assert!(unrouted.is_some_and(|error| format!("{error:#}").contains("1 message reached no queue")));
     assert_eq!(set.run("consume @shard --until-end")?.trim(), r#"{"a":{"b":1}}"#);
     Ok(())
 }
