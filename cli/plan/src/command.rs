@@ -70,6 +70,9 @@ pub fn plan(args: &PlanArgs, connection: Option<&Connection>) -> Result<(), CliE
             return Err(error.exit(Exit::Usage));
         }
     };
+    for note in &findings.notes {
+        output::note(&format!("note: {note}"));
+    }
     print(&findings, args.output)?;
     match findings.worst() {
         Level::Refused => Err(CliError::quiet(Exit::Usage)),
@@ -95,12 +98,7 @@ fn read_and_compare(args: &PlanArgs, connection: Option<&Connection>) -> Result<
     let new = Side { paths: &args.files, other: &args.base, is_base: false, variables: &of_new, namespace };
     let base = Side { paths: &args.base, other: &args.files, is_base: true, variables: &of_base, namespace };
     let states = States::read(base, new, Programs::on_path())?;
-    let unbuilt = states.new.unbuilt();
-    if unbuilt > 0 {
-        output::note(&format!(
-            "note: kustomizations and charts that cannot be built, and are not validated: {unbuilt}"
-        ));
-    } else if states.new.is_empty() {
+    if states.new.unbuilt() == 0 && states.new.is_empty() {
         output::note("note: the new manifests contain no Tidemill objects");
     }
     Ok(compare_states(states, namespace, connection))
@@ -130,7 +128,13 @@ pub(crate) fn compare_states(states: States, namespace: &str, connection: Option
             losses.extend(found);
         }
     }
+    let unbuilt = new.unbuilt();
     let mut findings = compare(base, new, namespace, connection);
+    if unbuilt > 0 {
+        findings.notes.push(format!(
+            "kustomizations and charts that cannot be built, and are not validated: {unbuilt}"
+        ));
+    }
     findings.all.extend(losses);
     for (at, warning) in warnings {
         findings.add_for_file(&at, Effect::Advice, warning);

@@ -153,11 +153,13 @@ pub(super) struct Findings {
     pub(super) all: Vec<Finding>,
     /// The repositories, which are left out of the paths that people read.
     pub(super) roots: Vec<PathBuf>,
+    /// What the plan has not validated.
+    pub(super) notes: Vec<String>,
 }
 
 impl Findings {
     pub(super) fn new(objects: usize, skipped: usize) -> Self {
-        Self { objects, skipped, all: Vec::new(), roots: Vec::new() }
+        Self { objects, skipped, all: Vec::new(), roots: Vec::new(), notes: Vec::new() }
     }
 
     /// The plan of manifests that cannot be read.

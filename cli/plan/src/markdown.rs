@@ -4,15 +4,19 @@ use tidemill_types::text::escape;
 
 use super::{
     finding::{Finding, Findings},
+    prune::EXCLUSION_ADVICE,
     repeats,
     report::{heading, lines_below, subject, totals, verdict},
 };
 
 /// A comment on GitHub has at most 65,536 characters.
 const MAX_BYTES: usize = 60_000;
+/// The words after which a finding quotes a program's message.
+const PROGRAMS: [&str; 3] = ["helm:", "kubectl:", "kustomize:"];
 
 pub(super) fn document(findings: &Findings) -> String {
     let mut text = format!("### Tidemill plan\n\n**{}** {}\n", verdict(findings), totals(findings));
+    text.extend(findings.notes.iter().map(|note| format!("\nNote: {}\n", inline(note))));
     let mut section = None;
     let all = repeats::left_out(&findings.all);
     for (index, finding) in all.iter().enumerate() {
@@ -52,9 +56,23 @@ fn inline(text: &str) -> String {
             let (first, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
             parts.push(word(first, parts.is_empty()));
             rest = after.trim_start();
+            if PROGRAMS.contains(&first) && !rest.is_empty() {
+                let (span, advice) = program_message(rest);
+                parts.push(span);
+                rest = advice;
+            }
         }
     }
     parts.join(" ")
+}
+
+/// Returns the program's message with which `text` begins as one code span, and the plan's advice after it.
+fn program_message(text: &str) -> (String, &str) {
+    let end = text.find(EXCLUSION_ADVICE).and_then(|at| Some((text[..at].strip_suffix("; ")?, &text[at..])));
+    match end {
+        Some((message, advice)) if !message.is_empty() => (code(message) + ";", advice),
+        _ => (code(text), ""),
+    }
 }
 
 /// If `text` begins with whole words between backticks, returns them and the rest.
@@ -110,6 +128,12 @@ mod tests {
             ("a\n# b\u{1b}[2J", "`a\\n#` `b\\u{1b}[2J`"),
             ("see `tidemill meta --help` first", "see `tidemill meta --help` first"),
             ("`a`@team `` @all", "`` `a`@team `` ``` `` ``` `@all`"),
+            ("helm: Error: a/b.yaml: {} @all", "helm: `Error: a/b.yaml: {} @all`"),
+            ("kubectl: a` @all `b", "kubectl: `` a` @all `b ``"),
+            (
+                "helm: no a.b; if it has no Tidemill objects, add `/a` @all",
+                "helm: `no a.b`; if it has no Tidemill objects, add `/a` `@all`",
+            ),
             ("1. --- ...", "`1`. `---` `...`"),
         ] {
             assert_eq!(inline(text), expected);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidemill_cli_admin::manifest::{kind::Kind, normalise::normalise};
-use tidemill_cli_common::output;
 use tidemill_crd::{GROUP, VERSION, validation};
 
 use super::{
@@ -173,8 +172,8 @@ fn remove_unresolved(old: &mut Documents, new: &mut Documents, pruning: &Pruning
         new.extend(after.filter(|after| after.unresolved.is_none()).map(|after| (id, after)));
     }
     if unchanged > 0 {
-        output::note(&format!(
-            "note: unchanged objects that are not validated, because a variable has no value: {unchanged}"
+        findings.notes.push(format!(
+            "unchanged objects that are not validated, because a variable has no value: {unchanged}"
         ));
     }
 }

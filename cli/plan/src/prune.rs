@@ -307,6 +307,9 @@ fn report_opaque(base: &Tree, tree: &Tree, sides: &Sides<'_>, findings: &mut Fin
     }
 }
 
+/// Begins the advice that follows the causes in a message.
+pub(super) const EXCLUSION_ADVICE: &str = "if it has no Tidemill objects";
+
 /// The message about something opaque, with its causes and the lines that would exclude it.
 fn unknown(opaque: &Opaque, happens: &str) -> String {
     let mut message = format!("{} {happens}, and the plan cannot tell what that deletes", opaque.what);
@@ -316,8 +319,7 @@ fn unknown(opaque: &Opaque, happens: &str) -> String {
     }
     for line in opaque.unbuilt.iter().filter_map(|unbuilt| unbuilt.line.as_ref()).chain(&opaque.line) {
         let file = exclusions::FILE;
-        message +=
-            &format!("; if it has no Tidemill objects, add the line `{line}` to {file} in an earlier commit");
+        message += &format!("; {EXCLUSION_ADVICE}, add the line `{line}` to {file} in an earlier commit");
     }
     message
 }

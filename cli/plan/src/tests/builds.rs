@@ -25,7 +25,7 @@ use crate::{
         Effect::{self, *},
         Findings,
     },
-    report,
+    markdown, report,
     states::States,
     tree::Side,
     variables::Variables,
@@ -298,4 +298,13 @@ fn without_a_build_every_input_that_can_change_an_object_is_compared() {
         let findings = Scene::new(&both, &[], &[(input, &short)]).plan().unwrap();
         assert_eq!(effects(&findings).first(), Some(&UnknownDeletion), "{file:?}");
     }
+}
+
+#[test]
+fn markdown_counts_the_builds_that_are_not_validated() {
+    let topic = orders("", "7d");
+    let document = markdown::document(&Scene::patched(&topic, &topic).check(&[]));
+    assert!(document.contains("\nNote: kustomizations and charts that cannot be built"), "{document}");
+    let built = Scene::patched(&topic, &topic).with("kustomize", PRINTS_PATCH).check(&[]);
+    assert!(!markdown::document(&built).contains("Note:"));
 }
