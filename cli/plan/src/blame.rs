@@ -26,7 +26,7 @@ fn place(attempt: &Attempt, file: &Path) -> String {
     paths::normalise(&attempt.job.inputs.folder.join(file)).display().to_string()
 }
 
-/// The changed file that a program's message names last, or else the only one.
+/// The changed file that a program's message names last, or else the only one, by its path in the repository.
 pub(super) fn rejected_file(before: Option<&Attempt>, after: &Attempt, message: &str) -> String {
     let changed = changes(before, after);
     let position = |path: &Path| {
@@ -36,7 +36,8 @@ pub(super) fn rejected_file(before: Option<&Attempt>, after: &Attempt, message: 
     };
     let named = changed.keys().filter_map(|path| Some((position(path)?, path))).max().map(|(_, path)| path);
     let only = if changed.len() == 1 { changed.keys().next() } else { None };
-    named.or(only).map_or_else(|| after.at.clone(), |file| place(after, file))
+    let inputs = &after.job.inputs;
+    named.or(only).map_or_else(|| after.at.clone(), |file| inputs.shown(&inputs.folder.join(file)))
 }
 
 /// The name of an object's first invalid field, and the text that is wrong.

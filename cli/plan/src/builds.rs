@@ -153,7 +153,11 @@ impl Attempts {
             if has_objects && !was_rejected && !attempt.is_excluded {
                 let mut message = match target {
                     Target::Source(id, _) => format!("the manifests of {id} do not build: {why}"),
-                    Target::Folder(_) => format!("the manifests in {} do not build: {why}", attempt.at),
+                    Target::Folder(_) => {
+                        let inner = attempt.job.inputs.shown(&attempt.job.inputs.folder);
+                        let folder = if inner.is_empty() { &attempt.at } else { &inner };
+                        format!("the manifests in {folder} do not build: {why}")
+                    }
                 };
                 shorten(&mut message, MAX_CHARS);
                 return Err(CliError::usage(blame::rejected_file(before, attempt, why), message));

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use tidemill_cli_admin::manifest::documents;
 use tidemill_crd::{GROUP, VERSION};
-use tidemill_types::text::decode;
+use tidemill_types::text::{Utf16Stream, decode};
 
-use super::{Built, Inputs, Job, program::Program};
+use super::{Built, Failure, Inputs, Job, program::Program};
 use crate::{paths, releases::Release, tree::items};
 
 /// Charts within charts.
@@ -231,6 +231,23 @@ fn calls(template: &str, name: &str) -> bool {
     let mut words =
         actions.flat_map(|action| action.split(|c: char| !c.is_alphanumeric() && !"._$".contains(c)));
     words.any(|word| word == name)
+}
+
+/// Adds a template in UTF-16 to the causes of a failure. Helm does not decode it, and reports only what follows from that.
+pub(super) fn explain(mut failure: Failure, inputs: &Inputs) -> Failure {
+    let is_template = |path: &Path| {
+        let inner = paths::relative(&inputs.folder, path);
+        inner.iter().any(|name| name == "templates") && !inner.ends_with("NOTES.txt")
+    };
+    let found = inputs
+        .files
+        .iter()
+        .find(|(path, content)| is_template(path) && Utf16Stream::starting_with(content).is_some());
+    if let Some((path, _)) = found {
+        let (Failure::Rejected(why) | Failure::Impossible(why)) = &mut failure;
+        *why = format!("{} is UTF-16, which Helm cannot read; save it as UTF-8; {why}", inputs.shown(path));
+    }
+    failure
 }
 
 /// The objects in Helm's output, in which a comment names each template after its chart.

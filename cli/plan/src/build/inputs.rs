@@ -73,7 +73,7 @@ impl Inputs {
     }
 
     /// A path as messages show it.
-    pub(super) fn shown(&self, path: &Path) -> String {
+    pub(crate) fn shown(&self, path: &Path) -> String {
         paths::normalise(path).strip_prefix(&self.root).unwrap_or(path).display().to_string()
     }
 

@@ -90,7 +90,11 @@ impl Builder {
             return Err(Failure::Impossible(obstacle.clone()));
         }
         let entry = self.results.entry(Fingerprint(job.arguments.clone(), job.inputs.layout()));
-        entry.or_insert_with_key(|key| run(&self.programs, job, &key.1).map(Rc::new)).clone()
+        let result = entry.or_insert_with_key(|key| run(&self.programs, job, &key.1).map(Rc::new)).clone();
+        result.map_err(|failure| match job.program {
+            Program::Helm => helm::explain(failure, &job.inputs),
+            Program::Kustomize => failure,
+        })
     }
 }
 

@@ -308,3 +308,21 @@ fn markdown_counts_the_builds_that_are_not_validated() {
     let built = Scene::patched(&topic, &topic).with("kustomize", PRINTS_PATCH).check(&[]);
     assert!(!markdown::document(&built).contains("Note:"));
 }
+
+#[test]
+fn a_template_in_utf16_is_named_by_its_path_in_the_repository() {
+    let (path, template) = ("shop/templates/orders.yaml", orders("", "{{ .Values.time }}"));
+    let both = [
+        ("argo.yaml", &*application("")),
+        ("shop/Chart.yaml", "name: shop\n"),
+        (FILE, ""),
+        (path, &template),
+    ];
+    let script = "grep -q Values templates/orders.yaml || { echo 'Error: YAML parse error' >&2; exit 1; }";
+    let scene = Scene::new(&both, &[], &[]).with("helm", script);
+    let utf16: Vec<u8> = format!("\u{feff}{template}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(scene.dir.path().join("new").join(path), utf16).unwrap();
+    let error = scene.plan().unwrap_err();
+    assert_eq!(error.what, path);
+    assert!(error.why.contains(&format!(": {path} is UTF-16")), "{error:?}");
+}
