@@ -91,8 +91,7 @@ pub enum TopicCommand {
     Offload {
         /// Topic name.
         name: String,
-        /// Wait until a restore from the bucket would include the records and the committed offsets. It can fail if one
-        /// upload of another topic takes longer than --timeout. The uploads continue, so run it again.
+        /// Wait until a restore from the bucket would include the records and the committed offsets.
         #[arg(long)]
         wait: bool,
         /// Output format.

@@ -127,7 +127,7 @@ pub(super) async fn offload(
     table::object(form, name, &text(&rows), &json!({ "name": name, "tiers": json(&rows) }))
 }
 
-/// A recovery point also needs the new records of all other topics. This waits for as long as their uploads make progress.
+/// A recovery point also needs the new records of all other topics. This waits for their uploads until the point has stalled.
 async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
     let (admin, began, mut before) = (client.admin(), Instant::now(), None);
     loop {
@@ -145,11 +145,17 @@ async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
         let status = status.filter(|s| s.healthy && !s.recovery_point_stalled);
         let reason = status.map(|s| s.recovery_point_held_back_by).filter(|why| !why.is_empty());
         let may_pass = error.retryable || error.code == Some(ErrorCode::DeadlineExceeded);
-        if !may_pass || reason.is_none() || reason == before {
+        if !may_pass || !reason.as_deref().is_some_and(|why| is_under_way(why, before.as_deref())) {
             return Err(error.into());
         }
         before = reason;
     }
+}
+
+/// Whether a recovery point that is held back by `reason` is worth another wait. The reason counts only whole ledgers, so it
+/// stays the same throughout a slow upload.
+fn is_under_way(reason: &str, before: Option<&str>) -> bool {
+    reason.contains("not uploaded yet") || Some(reason) != before
 }
 
 /// Waits for as long as the uploads work. It fails once they have had errors and no progress for `--timeout`.
@@ -209,4 +215,21 @@ async fn wait_for_uploads(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_metadata::NotSaved;
+
+    use super::is_under_way;
+
+    #[test]
+    fn only_an_upload_is_awaited_while_the_reason_stays_the_same() {
+        let uploading =
+            NotSaved::Uploading { first: "busy/0".to_owned(), partitions: 1, offsets: 500 }.to_string();
+        let rewritten = NotSaved::Rewritten("busy/0".to_owned()).to_string();
+        assert!(is_under_way(&uploading, Some(uploading.as_str())));
+        assert!(is_under_way(&rewritten, Some(uploading.as_str())));
+        assert!(!is_under_way(&rewritten, Some(rewritten.as_str())));
+    }
 }

@@ -6,9 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::Value;
 use tidemill_e2e::{Cluster, tidemill};
+use tidemill_proto::v1::{self, admin_client::AdminClient};
+use tokio::runtime::Runtime;
+use tonic::transport::Endpoint;
 
 use super::{
     LIMIT, attempt, cli, json, move_to_bucket, produce, records, refused_start, start, text, wait_until,
@@ -146,7 +149,6 @@ fn a_restore_right_after_a_compaction_has_every_key() -> Result<()> {
     let flags = ["--offload", text(dir.path()), "--set", "broker.offload-bytes-per-second=1024"];
     let mut old = start(1, &flags, &[])?;
     cli(&old, "topic create table")?;
-    cli(&old, "topic create empty")?;
     produce(&old, "table", 0..500, 1_000)?;
     let written = records(&old, "table")?;
     cli(&old, "topic offload table --wait")?;
@@ -154,11 +156,14 @@ fn a_restore_right_after_a_compaction_has_every_key() -> Result<()> {
     wait_until(&old, "the compaction", || {
         Ok(json(&old, "topic describe table")?["tiers"][0]["offloadedEnd"] == 0)
     })?;
-    // On a busy machine, even the first request can take longer than the timeout.
+    // `topic offload --wait` would wait for the upload.
+    let runtime = Runtime::new()?;
+    let channel = runtime.block_on(Endpoint::from_shared(old.server())?.connect())?;
+    let mut admin = AdminClient::new(channel);
     wait_until(&old, "the catalog is deferred", || {
-        let deferred = attempt(&old, "topic offload empty --wait --timeout 2s", "")?;
-        assert_ne!(deferred.code, Some(0), "{deferred:?}");
-        Ok(deferred.stderr.contains("compacted ledgers of table/0"))
+        let reply = runtime.block_on(admin.write_catalog(v1::WriteCatalogRequest {}));
+        let deferred = reply.err().context("the catalog was written")?;
+        Ok(deferred.message().contains("compacted ledgers of table/0"))
     })?;
     old.kill_all()?;
 
