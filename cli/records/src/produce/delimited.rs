@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use tidemill_cli_common::error::CliError;
 use tokio::sync::mpsc;
 
-use super::lines::{Block, InputError, MAX_LINE_BYTES, spawn};
+use super::lines::{Block, InputError, MAX_LINE_BYTES, cut_off, spawn};
 
 /// The value of `--delimiter`.
 pub(super) fn parse(text: &str) -> Result<String, String> {
@@ -13,16 +13,24 @@ pub(super) fn parse(text: &str) -> Result<String, String> {
     if delimiter.is_empty() { Err("expected at least one character".to_owned()) } else { Ok(delimiter) }
 }
 
-/// Reads on a thread of its own. Without a delimiter, the whole input is one record.
+/// Reads on a thread of its own. Without a delimiter, the whole input is one record. With `needs_ends`, a last record
+/// without its delimiter is an error.
 pub(super) fn start(
     input: Box<dyn Read + Send>,
     delimiter: Option<String>,
     raw: bool,
+    needs_ends: bool,
 ) -> Result<mpsc::Receiver<Block>, CliError> {
-    spawn(move |give| read(input, delimiter.as_deref().map(str::as_bytes), raw, give))
+    spawn(move |give| read(input, delimiter.as_deref().map(str::as_bytes), raw, needs_ends, give))
 }
 
-fn read(input: impl Read, delimiter: Option<&[u8]>, raw: bool, mut give: impl FnMut(Block) -> bool) {
+fn read(
+    input: impl Read,
+    delimiter: Option<&[u8]>,
+    raw: bool,
+    needs_ends: bool,
+    mut give: impl FnMut(Block) -> bool,
+) {
     let (mut input, mut record) = (BufReader::new(input), Vec::new());
     let (last_byte, length) =
         (delimiter.and_then(<[u8]>::last).copied().unwrap_or(0), delimiter.map_or(0, <[u8]>::len));
@@ -53,7 +61,7 @@ fn read(input: impl Read, delimiter: Option<&[u8]>, raw: bool, mut give: impl Fn
             // The line feed that ends a text file is not part of its last record.
             record.pop_if(|byte| !raw && *byte == b'\n');
             if !record.is_empty() && (raw || record != b"\r") {
-                give(Ok(record));
+                give(if needs_ends { Err(cut_off()) } else { Ok(record) });
             }
         }
         last => drop(give(last)),
@@ -78,7 +86,7 @@ mod tests {
 
     fn records(input: &[u8], delimiter: Option<&[u8]>) -> Vec<Option<Vec<u8>>> {
         let mut all = Vec::new();
-        read(input, delimiter, false, |block| {
+        read(input, delimiter, false, false, |block| {
             all.push(block.ok());
             true
         });

@@ -30,6 +30,22 @@ pub(crate) fn start(input: Box<dyn Read + Send>) -> Result<mpsc::Receiver<Block>
     spawn(move |give| read(input, MAX_LINE_BYTES, give))
 }
 
+/// Like [`start`], but a last line without its end is an error.
+pub(super) fn start_terminated(input: Box<dyn Read + Send>) -> Result<mpsc::Receiver<Block>, CliError> {
+    spawn(move |give| {
+        read(input, MAX_LINE_BYTES, |block| match block {
+            Ok(lines) if !lines.ends_with(b"\n") => give(Err(cut_off())),
+            block => give(block),
+        });
+    })
+}
+
+/// The error for an input whose last record lacks its end.
+pub(super) fn cut_off() -> InputError {
+    let why = "it ends in the middle of a record, as when its writer fails (if the record is whole, add its line feed or delimiter)";
+    InputError::Read(io::Error::new(io::ErrorKind::UnexpectedEof, why))
+}
+
 /// Runs `read` on the thread. It passes each block to the given function, which returns whether more is wanted.
 pub(super) fn spawn(
     read: impl FnOnce(&dyn Fn(Block) -> bool) + Send + 'static,

@@ -18,7 +18,7 @@ mod verdict;
 use std::{
     fs::File,
     io::{IsTerminal, Read},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
@@ -94,9 +94,9 @@ pub struct ProduceArgs {
     /// Print each record's partition and offset, in input order.
     #[arg(long)]
     print_offsets: bool,
-    /// Write all input in one transaction: commit at the end of the input, and abort on an error or a signal. A pipe also
-    /// ends if its writer fails, so save the output of a program that can fail, and pass it with --file. An earlier
-    /// producer with the same ID is fenced. [default: no transaction]
+    /// Write all input in one transaction: commit at the end of the input, and abort on an error, on a signal, or if a
+    /// pipe ends in the middle of a record. A writer that fails between two records looks like one that has finished, so
+    /// pass the output of such a program with --file. An earlier producer with the same ID is fenced. [default: no transaction]
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
     /// With --transactional-id, how long the transaction may stay open, from 1s to the brokers' transaction-max-timeout-ms.
@@ -124,6 +124,13 @@ impl ProduceArgs {
     /// Whether a block of the input holds lines. Otherwise it is one record.
     fn has_lines(&self) -> bool {
         !self.whole_file && self.delimiter.is_none()
+    }
+
+    /// Whether the last record must have its end too. A transaction must not commit what a failed writer left in a pipe.
+    /// A JSON object that is cut off does not parse anyway.
+    fn needs_ends(&self) -> bool {
+        let path = self.file.as_deref().unwrap_or(Path::new("/dev/stdin"));
+        self.transactional_id.is_some() && !self.json && !path.is_file()
     }
 
     fn open(&self) -> Result<Box<dyn Read + Send>, CliError> {
@@ -196,10 +203,10 @@ async fn produce(
     let mut pump = Pump::new(&producer, &topic, &args);
     pump.encoder = encoder.as_ref();
     pump.headers = &headers;
-    let blocks = if args.has_lines() {
-        lines::start(input)?
-    } else {
-        delimited::start(input, args.delimiter.clone(), args.raw)?
+    let blocks = match (args.has_lines(), args.needs_ends()) {
+        (true, true) => lines::start_terminated(input)?,
+        (true, false) => lines::start(input)?,
+        (false, needs_ends) => delimited::start(input, args.delimiter.clone(), args.raw, needs_ends)?,
     };
     pump.pace = (args.rate > 0).then(|| Pace::new(begin, args.rate));
     // A progress line would overwrite what the user is typing.

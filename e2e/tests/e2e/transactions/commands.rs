@@ -79,6 +79,10 @@ fn produce_commits_at_the_end_of_its_input_and_never_otherwise() -> Result<()> {
         bad.code == Some(2) && bad.stderr.contains("line 2") && bad.stderr.contains("aborted"),
         "{bad:?}"
     );
+    for (flags, input) in [("", "whole\ncut"), (" --delimiter ;", "whole;cut")] {
+        let cut = run(&cluster, &format!("produce t --transactional-id p{flags}"), input)?;
+        ensure!(cut.code != Some(0) && cut.stderr.contains("in the middle of a record"), "{cut:?}");
+    }
 
     let mut producer = open_transaction(&cluster, "interrupted")?;
     let open = json(&cluster, "transaction describe p -o json")?;
