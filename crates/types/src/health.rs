@@ -171,7 +171,7 @@ reasons! {
         "A member cannot write its log or its audit file fast enough.";
     ErasureOverdue: Warning, 10, "docs/ops/clocks-and-certificates.md#erasure-is-overdue",
         "A broker or bookie has kept deleted records for more than its half of the erasure time.";
-    OpenByDefault: Warning, 0, "docs/guides/security.md#an-open-cluster-of-an-earlier-release",
+    OpenByDefault: Warning, 0, "docs/guides/security.md#a-cluster-that-is-open-by-default",
         "Anybody who can connect has full access, and nobody has asked for that.";
     RestoreHold: Warning, 0, "docs/ops/restore.md#confirm-the-settings",
         "After a restore, the settings of some topics, queues or groups delete nothing yet.";

@@ -1,7 +1,7 @@
-//! Error codes added after version 0.2.0.
+//! Special cases of error codes.
 //!
-//! Programs match [`ErrorCode`](crate::ErrorCode) exhaustively, and older clients cannot classify a code that they do not know. A new kind
-//! of failure therefore keeps the closest existing code, which decides about retries, and adds a [`Subcode`].
+//! A failure that callers can handle like an existing [`ErrorCode`](crate::ErrorCode) keeps that code, which decides about retries, and
+//! adds a [`Subcode`].
 
 use std::fmt;
 

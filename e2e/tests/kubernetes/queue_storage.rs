@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tidemill_e2e::kube::{CLUSTER, Namespace, Size, apply, client, delete, get, kubectl, patch, seen, until};
 
 const LIMIT: Duration = Duration::from_secs(300);
-/// The example of version 0.5.0, and today's.
+/// The same queues with separate Topics, and with `storage`.
 const BEFORE: &str = include_str!("queue_with_topics.yaml");
 const AFTER: &str = include_str!("../../../examples/queue/queue.yaml");
 const QUEUES: [&str; 2] = ["thumbnails", "thumbnails-dead"];

@@ -276,7 +276,7 @@ fn the_retention_of_offsets_follows_the_spec_and_defaults_to_unlimited() {
         ..Default::default()
     };
     for (stored, retention, change) in [
-        // Version 0.2.0 declared groups without a retention.
+        // A stored declaration can lack a retention.
         (0, json!(null), None),
         (UNLIMITED, json!(null), None),
         (UNLIMITED, json!("Unlimited"), None),
