@@ -42,13 +42,14 @@ pub(crate) async fn run(core: Arc<Core>, serving: Arc<Serving>) {
         let now = sample();
         let may_sort = leaves_room_to_sort(now.1 - last.1, now.0 - last.0, rate);
         last = now;
-        let (engine, token) = (serving.engine.clone(), stop.clone());
+        let (engine, token, read_bytes) =
+            (serving.engine.clone(), stop.clone(), core.counters.read_bytes.clone());
         let done = work::blocking(move || {
             let wait = |bytes| {
                 throttle(bytes, rate, &token);
                 !token.is_cancelled()
             };
-            (free_space(&engine, rate, &token), sort(&engine, may_sort, &wait))
+            (free_space(&engine, rate, &token), sort(&engine, may_sort, &|| read_bytes.get(), &wait))
         });
         let segments;
         (segments, sorted) = done.await.unwrap_or_else(|error| {

@@ -1,4 +1,4 @@
-//! How fast segments are sorted. Those with the smallest batches keep up with writes, and others get what writes leave of the rate limit.
+//! How fast segments are sorted. Those with the smallest batches keep up with writes, and others get what clients leave of the rate limit.
 
 use std::{cell::Cell, time::Duration};
 
@@ -6,7 +6,7 @@ use tidemill_storage::Engine;
 
 /// A sort pauses after this many bytes, not after each small read.
 const PACE_BYTES: u64 = 256 << 10;
-/// Writes slow a sort down to at most one part in this many of the rate limit. It has to end, because it delays the freeing of space.
+/// Writes and reads slow a sort down to at most one part in this many of the rate limit. It has to end, because it delays the freeing of space.
 const MAX_SLOWDOWN: u64 = 4;
 /// An urgent sort may exceed the rate limit by this many bytes for each byte written. It reads and writes each byte once, and the
 /// rest lets it catch up.
@@ -23,9 +23,15 @@ pub(super) fn leaves_room_to_sort(written: u64, elapsed: Duration, rate: u64) ->
 
 /// Sorts urgent segments, or else others if there is `spare_capacity`. Returns whether there may be more to sort.
 ///
-/// `wait` sleeps for as long as the given bytes take at the rate limit, and returns whether to continue.
-pub(super) fn sort(engine: &Engine, spare_capacity: bool, wait: &dyn Fn(u64) -> bool) -> bool {
-    sort_urgent(engine, wait) || (spare_capacity && sort_others(engine, wait))
+/// `read_bytes` counts what the bookie has sent to readers. `wait` sleeps for as long as the given bytes take at the rate limit, and
+/// returns whether to continue.
+pub(super) fn sort(
+    engine: &Engine,
+    spare_capacity: bool,
+    read_bytes: &dyn Fn() -> u64,
+    wait: &dyn Fn(u64) -> bool,
+) -> bool {
+    sort_urgent(engine, wait) || (spare_capacity && sort_others(engine, read_bytes, wait))
 }
 
 fn sort_urgent(engine: &Engine, wait: &dyn Fn(u64) -> bool) -> bool {
@@ -42,11 +48,12 @@ fn sort_urgent(engine: &Engine, wait: &dyn Fn(u64) -> bool) -> bool {
     engine.sort_urgent(&pace).unwrap_or(false)
 }
 
-fn sort_others(engine: &Engine, wait: &dyn Fn(u64) -> bool) -> bool {
-    let written = Cell::new(engine.stats().payload_bytes);
+fn sort_others(engine: &Engine, read_bytes: &dyn Fn() -> u64, wait: &dyn Fn(u64) -> bool) -> bool {
+    let traffic = || engine.stats().payload_bytes + read_bytes();
+    let last = Cell::new(traffic());
     let pace = in_steps(wait, |own| {
-        let now = engine.stats().payload_bytes;
-        charge(own, now - written.replace(now))
+        let now = traffic();
+        charge(own, now - last.replace(now))
     });
     engine.sort(&pace).unwrap_or(false)
 }
@@ -60,9 +67,9 @@ fn in_steps(wait: &dyn Fn(u64) -> bool, cost: impl Fn(u64) -> u64) -> impl Fn(u6
     }
 }
 
-/// The bytes that a step of a sort has to wait for: its own, and what was written meanwhile.
-fn charge(own: u64, written: u64) -> u64 {
-    own + written.min(own * (MAX_SLOWDOWN - 1))
+/// The bytes that a step of a sort has to wait for: its own, and what clients wrote and read meanwhile.
+fn charge(own: u64, traffic: u64) -> u64 {
+    own + traffic.min(own * (MAX_SLOWDOWN - 1))
 }
 
 #[cfg(test)]
@@ -108,7 +115,7 @@ mod tests {
 
     /// Writes ten segments at 20 MiB/s to a bookie that has no spare capacity. Time passes only as the bytes that are written while
     /// the sort waits, so the rates are those of the product. Returns the most segments that were unsorted, with the active one.
-    fn most_unsorted(entry_bytes: usize) -> u64 {
+    fn write_segments(entry_bytes: usize) -> (Engine, u64) {
         let mut config = EngineConfig::new(vec!["/lane".into()]);
         config.segment_bytes = SEGMENT;
         config.group_bytes = 256 << 10;
@@ -139,16 +146,32 @@ mod tests {
             true
         };
         while engine.stats().sealed_segments < 10 {
-            if !sort(&engine, false, &wait) {
+            if !sort(&engine, false, &|| 0, &wait) {
                 write(64 << 10);
             }
         }
-        most.get()
+        (engine, most.get())
     }
 
     #[test]
     fn single_records_are_sorted_as_fast_as_they_are_written() {
-        assert_eq!(most_unsorted(400), 3);
-        assert_eq!(most_unsorted(16 << 10), 11, "larger batches wait for spare capacity");
+        assert_eq!(write_segments(400).1, 3);
+        assert_eq!(write_segments(16 << 10).1, 11, "larger batches wait for spare capacity");
+    }
+
+    #[test]
+    fn a_sort_of_large_batches_yields_to_a_replay() {
+        let waited_for = |read_per_step: u64| {
+            let ((engine, _), read, waited) = (write_segments(16 << 10), Cell::new(0), Cell::new(0));
+            let wait = |bytes: u64| {
+                waited.update(|sum| sum + bytes);
+                true
+            };
+            sort(&engine, true, &|| read.replace(read.get() + read_per_step), &wait);
+            waited.get()
+        };
+        let alone = waited_for(0);
+        assert!(alone >= SEGMENT, "{alone}");
+        assert_eq!(waited_for(1 << 30), MAX_SLOWDOWN * alone);
     }
 }
