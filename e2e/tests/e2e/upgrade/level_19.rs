@@ -39,7 +39,7 @@ const ISSUER: &str = "https://id.example";
 const LOWER_TIME: &str = "admin lower-time --yes";
 /// The start of the year 2100.
 const AHEAD_MS: i64 = 4_102_444_800_000;
-const REDRIVE: &str = "queue redrive @dead --group @billing";
+pub(super) const REDRIVE: &str = "queue redrive @dead --group @billing";
 
 #[test]
 fn data_of_feature_level_19_opens_whole() -> Result<()> {
@@ -121,7 +121,7 @@ fn the_cli_leads_from_a_group_to_its_redrive_which_needs_grants_and_no_kafka_con
 }
 
 /// The group `billing` reads two records, and gives both up.
-fn write_dead_letters(set: &Set<'_>, runtime: &Runtime) -> Result<()> {
+pub(super) fn write_dead_letters(set: &Set<'_>, runtime: &Runtime) -> Result<()> {
     set.create_topic("@orders")?;
     set.create_topic("@dead")?;
     set.run_as(&set.secure.admin, "produce @orders", "first\nsecond\n")?;

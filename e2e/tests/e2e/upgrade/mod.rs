@@ -20,6 +20,7 @@ mod level_16;
 mod level_17;
 mod level_18;
 mod level_19;
+mod level_20;
 mod level_9;
 mod record;
 mod recording;
