@@ -3,16 +3,46 @@
 import asyncio
 import re
 import threading
+import unittest
 from contextlib import suppress
 
 from fake import PLAIN, ConsumerTest, accept, assigned, delivery
 from support import TIMEOUT
 
 import tidemill
+from tidemill._assignment import CHUNK, CHUNK_BYTES, Assignment
 from tidemill.v1.messages_pb2 import PARTITION_ACTION_BACK_OFF as BACK_OFF
 from tidemill.v1.messages_pb2 import PARTITION_ACTION_PAUSE as PAUSE
 from tidemill.v1.messages_pb2 import PARTITION_ACTION_RELEASE as RELEASE
 from tidemill.v1.messages_pb2 import PARTITION_ACTION_RESUME as RESUME
+from tidemill.v1.messages_pb2 import PartitionAssignment, PartitionDelivery
+
+
+class TurnsTest(unittest.TestCase):
+    def turns(self, *deliveries, count=CHUNK):
+        """Return the offsets that each turn gets, and the gaps between them."""
+        assignment, turns = Assignment(PartitionAssignment(), lambda *_: None, transforms=True, seeks=False), []
+        for fields in deliveries:
+            assignment.receive(PartitionDelivery(**fields), [])
+        while assignment.has_work():
+            if gap := assignment.decode(count):
+                turns.append("gap")
+                assignment.gaps_until = gap.end
+            elif assignment.rows:
+                turns.append([row[0] for row in assignment.rows])
+                assignment.advance(turns[-1][-1] + 1)
+        return turns
+
+    def test_queued_deliveries_share_a_turn_up_to_a_size(self):
+        deliveries = [delivery(1, offset, bytes(CHUNK_BYTES // 3 - 100)) for offset in range(7)]
+        self.assertEqual(self.turns(*deliveries), [[0, 1, 2], [3, 4, 5], [6]])
+        self.assertEqual(self.turns(deliveries[0], delivery(1, 1, b"a", b"b"), count=2), [[0, 1], [2]])
+
+    def test_a_gap_a_dead_letter_and_an_isolated_record_wait_for_the_earlier_records(self):
+        first = delivery(1, 0, b"a")
+        self.assertEqual(self.turns(first, delivery(1, 5, b"b", gap={"from": 1, "to": 5})), [[0], "gap", [5]])
+        self.assertEqual(self.turns(first, delivery(1, 1, b"b", b"c", pending_letter={"offset": 1})), [[0], [2]])
+        self.assertEqual(self.turns(first, delivery(1, 1, b"b", isolated=True)), [[0], [1]])
 
 
 class ConsumingTest(ConsumerTest):

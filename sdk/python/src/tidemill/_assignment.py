@@ -8,6 +8,7 @@ from copy import copy
 from functools import partial
 from itertools import chain, islice
 
+from ._errors import Error
 from ._outputs import Outputs
 from ._records import Gap, Row, decode_gap, decode_row, to_record
 from ._retry import Attempts
@@ -17,6 +18,9 @@ from .v1 import messages_pb2 as pb
 
 # How many records are decoded at once for a handler of single records, or for an iterator.
 CHUNK = 2000
+# Queued deliveries are decoded together up to this size, because each turn costs a switch of threads and a report.
+# It is half of a partition's share of the window, so the broker can refill the other half meanwhile.
+CHUNK_BYTES = 2 << 20
 
 
 class _Delivery:
@@ -26,9 +30,12 @@ class _Delivery:
         self.offset, self.next_offset, self.arrived = raw.offset, raw.next_offset, time.monotonic()
         self.gap = decode_gap(topic, partition, raw.gap) if raw.HasField("gap") else None
         self._batches = first + [(own.base_offset, data := own.batch, 0, len(data)) for own in raw.batches]
+        self.size = sum(end - start for _, _, start, end in self._batches)
         self._records = pb.RecordList(records=raw.records).records if raw.records else ()
         self._originals = {own.position: (own.timestamp_ms, own.offset) for own in raw.redriven}
         self.letter = copy(raw.pending_letter) if raw.HasField("pending_letter") else None
+        self.can_join = bool(self._batches) and not (self.gap or self.letter is not None or raw.isolated)
+        """Whether it may be decoded before the records of earlier deliveries are processed."""
 
     def rows(self, place: str, processed: int) -> Iterator[Row]:
         start, end = max(self.offset, processed), self.next_offset
@@ -115,10 +122,19 @@ class Assignment:
         return bool(self.needs_start or self._queued or self._decoding or (self.rows and not self.filling))
 
     def decode(self, count: int, *, across_deliveries: bool = False) -> Gap | None:
-        """Fill `rows` up to `count`. It stops at a new gap and returns that, until `gaps_until` covers it."""
+        """Fill `rows` up to `count`. It stops at a new gap and returns that, until `gaps_until` covers it.
+
+        Without `across_deliveries`, only empty `rows` get further deliveries, and those share CHUNK_BYTES.
+        """
+        room = 0 if self.rows else CHUNK_BYTES
         while (missing := count - len(self.rows)) > 0:
             if self._decoding is None:
-                if not self._queued or (self.rows and not across_deliveries):
+                if not self._queued:
+                    break
+                room -= self._queued[0].size
+                if self.rows and not across_deliveries:
+                    if room >= 0 and self._join(missing):
+                        continue
                     break
                 if (gap := self._queued[0].gap) and gap.end > self.gaps_until:
                     return gap._replace(start=max(gap.start, self.gaps_until))
@@ -132,6 +148,24 @@ class Assignment:
                 self._decoding = None
         self.settle()
         return None
+
+    def _join(self, limit: int) -> bool:
+        """Add up to `limit` records of the next delivery to `rows`. Return False if it needs a turn of its own."""
+        delivery = self._queued[0]
+        if not delivery.can_join:
+            return False
+        rest = delivery.rows(str(self), self.processed)
+        try:
+            first = list(islice(rest, limit))
+        except Error:
+            # Its own turn raises the error, after the earlier records are processed.
+            delivery.can_join = False
+            return False
+        self._queued.popleft()
+        self._opened.append((delivery.next_offset, delivery.arrived))
+        self.rows.extend(first)
+        self._decoding = rest if len(first) == limit else None
+        return True
 
     def first_arrived(self) -> float:
         """Return when the first of `rows` arrived."""
