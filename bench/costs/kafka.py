@@ -74,8 +74,8 @@ def publish_singly(session: Session, *, in_transactions: bool = False) -> None:
 def store_timestamps(session: Session) -> None:
     session.client.create_topic("lookups", partitions=1, config={"retention.ms": "-1"})
     # With more requests in flight, timing would decide how many batches share an entry, and so what a lookup reads.
-    settings = {"batch.num.messages": 1, "max.in.flight": 1, "enable.idempotence": False}
-    client, value = producer(session, settings), session.value()
+    client = producer(session, {"batch.num.messages": 1, "max.in.flight": 1, "enable.idempotence": False})
+    value = session.value()
     for offset in range(session.scaled(LOOKUP_BATCHES)):
         client.produce("lookups", value, timestamp=FIRST_TIMESTAMP_MS + offset, on_delivery=check)
     flush(client)
