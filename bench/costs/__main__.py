@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tempfile
 from fnmatch import fnmatch
+from itertools import groupby
 from pathlib import Path
 
 from cluster import CheckError
@@ -40,9 +41,15 @@ def pairs(text: str) -> int:
     return int(text)
 
 
+def operation_names() -> str:
+    """Return the operations, with a line for each interface."""
+    interfaces = groupby(OPERATIONS, key=lambda name: name.partition("/")[0])
+    return "\n".join(f"  {' '.join(names)}" for _, names in interfaces)
+
+
 def load(text: str) -> Operation:
     if text not in OPERATIONS:
-        raise argparse.ArgumentTypeError(f"unknown load {text}; expected one of {', '.join(OPERATIONS)}")
+        raise argparse.ArgumentTypeError(f"unknown load {text}; expected one of these:\n{operation_names()}")
     return OPERATIONS[text]
 
 
@@ -50,21 +57,21 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="cargo xtask bench", description=__doc__)
     parser.add_argument("--target", type=Path, required=True, help=argparse.SUPPRESS)
     shared = argparse.ArgumentParser(add_help=False)
-    shared.add_argument("--scale", type=scale, default=1, help="multiply the numbers of records and topics by this")
+    shared.add_argument("--scale", type=scale, default=1, help="multiply the records and topics by 0.1 to 20")
     shared.add_argument("--programs", type=Path, help="the folder of the conformance programs; default: build them")
     shared.add_argument("--data", type=Path, help="a folder on the disk to measure; default: target/bench")
     modes = parser.add_subparsers(dest="mode", required=True)
 
     counts = modes.add_parser("counts", parents=[shared], help="print what each operation costs")
-    counts.add_argument("binary", type=binary)
+    counts.add_argument("binary", type=binary, help="the tidemill binary to measure")
     choice = counts.add_mutually_exclusive_group()
     choice.add_argument("--only", nargs="+", metavar="PATTERN", help="only these operations, such as 'go/*'")
     choice.add_argument("--targets", action="store_true", help="only the rows of the ratios that have a target")
     choice.add_argument("--check", action="store_true", help="only the rows of limits.toml; fail above a limit")
 
     compare = modes.add_parser("compare", parents=[shared], help="compare the servers' CPU of two binaries")
-    compare.add_argument("old", type=binary)
-    compare.add_argument("new", type=binary)
+    compare.add_argument("old", type=binary, help="the tidemill binary to compare with")
+    compare.add_argument("new", type=binary, help="the changed tidemill binary")
     compare.add_argument("--load", type=load, required=True, metavar="NAME", help="an operation of `counts`")
     compare.add_argument("--size", type=int, metavar="BYTES", help="100 or 10000, if the load has both; default: 100")
     compare.add_argument("--pairs", type=pairs, default=200, help="the fewest pairs of turns; default: 200")
@@ -88,7 +95,7 @@ def select(args: argparse.Namespace) -> list[table.Row]:
     patterns = args.only or ["*"]
     for pattern in patterns:
         if not any(fnmatch(name, pattern) for name in OPERATIONS):
-            raise CheckError(f"no operation matches {pattern}; they are {', '.join(OPERATIONS)}")
+            raise CheckError(f"no operation matches {pattern}; they are:\n{operation_names()}")
     return [row for row in rows if any(fnmatch(row[0].name, pattern) for pattern in patterns)]
 
 
