@@ -68,7 +68,7 @@ pub(super) fn applied(group: &ConsumerGroup) -> GroupSeen {
     let mut seen = GroupSeen { claim: Some(steps::claim()), ..GroupSeen::default() };
     for action in run(group, ClusterGate::Open, None, false).actions {
         match action {
-            GroupAction::Declare { wish: config, .. } => seen.config = Some(config),
+            GroupAction::Declare { config, .. } => seen.config = Some(config),
             GroupAction::Reset { id, shown, .. } => seen.resets.push((id, shown)),
             GroupAction::SetPaused { paused, .. } => seen.is_paused = paused,
             GroupAction::Storage(_) | GroupAction::Release { .. } | GroupAction::Remove { .. } => {}
@@ -92,12 +92,12 @@ fn apply(
     let stored = before.and_then(|before| before.config);
     for action in &plan.actions {
         match (action, old) {
-            (GroupAction::Declare { wish: config, .. }, Some(old)) => {
+            (GroupAction::Declare { config, .. }, Some(old)) => {
                 if let Some(stored) = &stored {
                     report_losses(new, stored, config, all.protected.of_queue(old, new), findings);
                 }
             }
-            (GroupAction::Declare { wish: config, .. }, None) => {
+            (GroupAction::Declare { config, .. }, None) => {
                 adoption::of_queue(&new.origin, config, findings);
             }
             (GroupAction::Reset { shown, .. }, Some(_)) => {

@@ -122,12 +122,12 @@ fn apply(
     seen.add_if_rejected(&new.origin, &plan.verdict);
     for action in &plan.actions {
         let message = match (action, queue) {
-            (GroupAction::Declare { wish: spec, .. }, Some(queue)) => {
+            (GroupAction::Declare { config: spec, .. }, Some(queue)) => {
                 declare_queue(new, queue, spec, seen);
                 continue;
             }
             _ if live.committed == 0 => continue,
-            (GroupAction::Declare { wish: spec, .. }, None)
+            (GroupAction::Declare { config: spec, .. }, None)
                 if is_lower(spec.offsets_retention_ms, live.offsets_retention_ms) =>
             {
                 format!("group {name} loses its offsets sooner while it has no members")

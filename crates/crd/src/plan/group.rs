@@ -133,8 +133,8 @@ pub enum GroupAction {
     Storage(StorageAction),
     /// Claim and configure it.
     Declare {
-        /// How it shall be.
-        wish: GroupWish,
+        /// The desired configuration.
+        config: GroupWish,
         /// Under this claim.
         claim: Claim,
         /// Taking over from this one, whose object is gone.
@@ -326,7 +326,7 @@ fn claim(object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) -> (Group
         GroupPlan::new(Outcome::Working, "Configuring", format!("group {name} is being configured"));
     plan.differences = differences(wish, group.config.as_ref());
     plan.actions.push(GroupAction::Declare {
-        wish: wish.clone(),
+        config: wish.clone(),
         claim: own,
         from_uid: other.map(|h| h.uid.clone()),
     });

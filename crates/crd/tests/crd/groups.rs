@@ -84,15 +84,15 @@ impl World {
 
     fn carry_out(&mut self, action: &GroupAction) {
         match action {
-            GroupAction::Declare { wish, claim, from_uid } => {
+            GroupAction::Declare { config, claim, from_uid } => {
                 let d = Declare {
                     group: name(),
                     claim: tidemill_types::Claim { uid: claim.uid.clone(), owner: claim.owner.clone() },
                     from_uid: from_uid.clone(),
-                    topics: wish.topics.iter().map(|t| TopicName::new(t).unwrap()).collect(),
+                    topics: config.topics.iter().map(|t| TopicName::new(t).unwrap()).collect(),
                 };
                 if self.c.declare(d, self.now).answer.is_ok() {
-                    self.config = Some(wish.clone());
+                    self.config = Some(config.clone());
                 }
             }
             GroupAction::Reset { id, shown, evict, .. } => {
@@ -225,8 +225,8 @@ fn a_queue_is_declared_with_its_settings_and_then_left_alone() {
     });
     let g = group("billing", spec);
     let plan = plan_group(object(&g, "1"), &observed(None));
-    let [GroupAction::Declare { wish, claim, .. }] = &plan.actions[..] else { unreachable!("{plan:?}") };
-    let settings: Vec<_> = wish.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let [GroupAction::Declare { config, claim, .. }] = &plan.actions[..] else { unreachable!("{plan:?}") };
+    let settings: Vec<_> = config.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let expected = [
         "queue.dead.letter.topic=dead",
         "queue.dedup.scope=group",
@@ -239,7 +239,7 @@ fn a_queue_is_declared_with_its_settings_and_then_left_alone() {
     ];
     assert_eq!(settings, expected);
 
-    let request = declare(wish, claim, None);
+    let request = declare(config, claim, None);
     let mut config = request.config.unwrap();
     assert_eq!(config.mode, "fifo-queue");
     config.settings.insert("sqs.tag.team".into(), "billing".into());
@@ -289,8 +289,8 @@ fn the_retention_of_offsets_follows_the_spec_and_defaults_to_unlimited() {
         let config = v1::GroupConfig { offsets_retention_ms: stored, ..Default::default() };
         let plan = plan_group(object(&g, "1"), &observed(Some(seen(&described, Some(&config)))));
         let sent = plan.actions.first().map(|action| {
-            let GroupAction::Declare { wish, claim, .. } = action else { panic!("{plan:?}") };
-            (declare(wish, claim, None).config.unwrap().offsets_retention_ms, plan.differences[0].as_str())
+            let GroupAction::Declare { config, claim, .. } = action else { panic!("{plan:?}") };
+            (declare(config, claim, None).config.unwrap().offsets_retention_ms, plan.differences[0].as_str())
         });
         assert_eq!(sent, change, "{stored} ms, {retention}");
     }
@@ -448,13 +448,13 @@ proptest! {
 fn only_an_explicit_false_lifts_the_protection_of_a_queue() {
     let mut queue = group("billing", json!({"mode": "Queue", "deletionProtection": true}));
     let actions = plan_group(object(&queue, "1"), &observed(None)).actions;
-    let [GroupAction::Declare { wish, .. }] = &actions[..] else { panic!("{actions:?}") };
-    let seen = observed(Some(GroupSeen { config: Some(wish.clone()), ..GroupSeen::default() }));
+    let [GroupAction::Declare { config, .. }] = &actions[..] else { panic!("{actions:?}") };
+    let seen = observed(Some(GroupSeen { config: Some(config.clone()), ..GroupSeen::default() }));
     for field in [None, Some(true), Some(false)] {
         queue.spec.deletion_protection = field;
         let actions = plan_group(object(&queue, "1"), &seen).actions;
-        let [GroupAction::Declare { wish, .. }] = &actions[..] else { panic!("{actions:?}") };
-        assert_eq!(wish.settings["queue.deletion.protection"], field.unwrap_or(true).to_string());
+        let [GroupAction::Declare { config, .. }] = &actions[..] else { panic!("{actions:?}") };
+        assert_eq!(config.settings["queue.deletion.protection"], field.unwrap_or(true).to_string());
     }
 }
 
@@ -467,12 +467,12 @@ fn deleting_the_object_of_a_protected_queue_keeps_the_queue() {
         )
     };
     let stored = |is_protected: bool| {
-        let Some(GroupAction::Declare { wish, claim, .. }) =
+        let Some(GroupAction::Declare { config, claim, .. }) =
             plan_group(object(&queue(is_protected), "1"), &observed(None)).actions.pop()
         else {
             return None;
         };
-        Some(GroupSeen { config: Some(wish), claim: Some(claim), ..GroupSeen::default() })
+        Some(GroupSeen { config: Some(config), claim: Some(claim), ..GroupSeen::default() })
     };
     for (in_spec, in_cluster) in [(true, true), (true, false), (false, true), (false, false)] {
         let group = queue(in_spec);

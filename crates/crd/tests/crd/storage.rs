@@ -23,8 +23,8 @@ fn queue(has_storage: bool, dead_letter_topic: Option<&str>) -> ConsumerGroup {
 fn plan(group: &ConsumerGroup, topic: Option<&TopicSeen>, deleted: bool, is_shared: bool) -> GroupPlan {
     let object = GroupObject { group, uid: "u", owner: "o", deleted: false };
     let mut seen = GroupObserved { gate: ClusterGate::Open, group: None, behind: None, topics: None };
-    if let Some(GroupAction::Declare { wish, claim, .. }) = plan_group(object, &seen).actions.pop() {
-        seen.group = Some(GroupSeen { config: Some(wish), claim: Some(claim), ..GroupSeen::default() });
+    if let Some(GroupAction::Declare { config, claim, .. }) = plan_group(object, &seen).actions.pop() {
+        seen.group = Some(GroupSeen { config: Some(config), claim: Some(claim), ..GroupSeen::default() });
     }
     let found = topic.map(|topic| ("jobs".to_owned(), topic.clone())).into_iter().collect();
     seen.topics = Some(QueueTopics { found, is_shared, ..QueueTopics::default() });

@@ -195,8 +195,8 @@ async fn carry_out(action: GroupAction, shared: &Shared, cluster: &Cluster) -> R
         GroupAction::Storage(action) => {
             storage::carry_out(action, &shared.context, cluster).await.map(|()| true)
         }
-        GroupAction::Declare { wish, claim, from_uid } => {
-            let request = wire::group::declare(&wish, &claim, from_uid);
+        GroupAction::Declare { config, claim, from_uid } => {
+            let request = wire::group::declare(&config, &claim, from_uid);
             calls.run(|groups| async move { groups.declare(request).await }).await.map(|r| r.changed)
         }
         GroupAction::Reset { name, topics, id, shown, to, evict } => {

@@ -116,7 +116,7 @@ pub(super) async fn preview<'a>(
 /// What an existing queue can lose by its plan.
 async fn irreversible(client: &Client, plan: &GroupPlan) -> Result<Option<String>, CliError> {
     let spec = plan.actions.iter().find_map(|action| match action {
-        GroupAction::Declare { wish: spec, .. } if spec.mode != GroupMode::Stream => Some(spec),
+        GroupAction::Declare { config: spec, .. } if spec.mode != GroupMode::Stream => Some(spec),
         _ => None,
     });
     let Some(spec) = spec else { return Ok(None) };
@@ -188,7 +188,7 @@ async fn applied(
             });
         }
         for action in plan.actions {
-            if let (GroupAction::Declare { wish: spec, .. }, 0) = (&action, round) {
+            if let (GroupAction::Declare { config: spec, .. }, 0) = (&action, round) {
                 let settings = Config::new(&spec.settings);
                 m.warn(no_effect::of_queue(&settings, &settings));
                 m.warn(no_effect::of_deduplication(&settings, &settings, spec.mode == GroupMode::FifoQueue));
@@ -196,11 +196,11 @@ async fn applied(
             let result = match action {
                 action if !dry_run => Box::pin(carry_out(client, action)).await,
                 // A new consumer group has no settings that the cluster could refuse.
-                GroupAction::Declare { wish, claim, from_uid }
-                    if declared || wish.mode != GroupMode::Stream =>
+                GroupAction::Declare { config, claim, from_uid }
+                    if declared || config.mode != GroupMode::Stream =>
                 {
-                    let config = wire::group::declare(&wish, &claim, from_uid).config.unwrap_or_default();
-                    dry_run::check(groups, &wish.name, config, compacted).await.map(|()| None)
+                    let wanted = wire::group::declare(&config, &claim, from_uid).config.unwrap_or_default();
+                    dry_run::check(groups, &config.name, wanted, compacted).await.map(|()| None)
                 }
                 _ => Ok(None),
             };
@@ -237,8 +237,8 @@ async fn carry_out(client: &Client, action: GroupAction) -> Result<Option<Done>,
     let groups = client.groups();
     let done = match action {
         GroupAction::Storage(action) => return storage::carry_out(client, action).await,
-        GroupAction::Declare { wish, claim, from_uid } => {
-            groups.declare(wire::group::declare(&wish, &claim, from_uid)).await.map(drop)
+        GroupAction::Declare { config, claim, from_uid } => {
+            groups.declare(wire::group::declare(&config, &claim, from_uid)).await.map(drop)
         }
         GroupAction::Reset { name, topics, id, shown, to, evict } => {
             let topics: Vec<String> = topics.into_iter().collect();
