@@ -58,8 +58,8 @@ fn invalid_filter(why: String) -> CliError {
 }
 
 /// What a server process says by itself: all but the chatter of the library under the metadata quorum, whose news the quorum tells in
-/// its own words.
-pub const SERVER: &str = "info,openraft=warn";
+/// its own words. That library's responders warn only that nobody waits for a response any more, as after a timeout.
+pub const SERVER: &str = "info,openraft=warn,openraft::raft::responder=error";
 
 /// What other commands log by default: errors, and the reasons why the client keeps waiting.
 pub const CLIENT: &str = "error,tidemill_client::security=warn,tidemill_client::wait=warn";
@@ -70,7 +70,7 @@ pub fn level<'a>(global: &Global, default: &'a str) -> &'a str {
         0 => default,
         1 => SERVER,
         _ => {
-            "info,openraft=warn,tidemill=debug,tidemill_broker=debug,tidemill_bookie=debug,tidemill_meta=debug,tidemill_ledger=debug,tidemill_partition_log=debug,tidemill_client=debug"
+            "info,openraft=warn,openraft::raft::responder=error,tidemill=debug,tidemill_broker=debug,tidemill_bookie=debug,tidemill_meta=debug,tidemill_ledger=debug,tidemill_partition_log=debug,tidemill_client=debug"
         }
     }
 }

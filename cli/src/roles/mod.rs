@@ -239,7 +239,19 @@ pub(crate) fn bulk_threads(beside: &tokio::runtime::Runtime) -> Result<(), CliEr
 
 #[cfg(test)]
 mod tests {
+    use tidemill_runtime::telemetry::{LogFormat, init_logs};
+    use tracing::{Level, enabled};
+
     use super::*;
+
+    #[test]
+    fn a_server_logs_the_warnings_of_raft_except_those_of_abandoned_responses() {
+        init_logs(LogFormat::Plain, logs::SERVER).unwrap();
+        let logs_responder =
+            enabled!(target: "openraft::raft::responder::impls::progress_responder", Level::WARN);
+        let logs_core = enabled!(target: "openraft::core::raft_core", Level::WARN);
+        assert_eq!((logs_responder, logs_core), (false, true));
+    }
 
     fn every_key_is_a_flag<R: Role>() {
         let shown = Layers::new(&R::Config::default()).unwrap().print();
