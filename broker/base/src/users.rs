@@ -5,6 +5,7 @@ mod built_in;
 mod edit;
 mod overlap;
 mod rabbitmq;
+mod remnants;
 
 use std::sync::Arc;
 
@@ -21,8 +22,9 @@ use tidemill_types::{
 };
 
 use self::built_in::Intent;
+pub use self::remnants::RouteOwners;
 use crate::{
-    access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
+    access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize, is_remnant},
     api::{CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
     audit,
     config::AuthMode,
@@ -186,22 +188,26 @@ impl Users {
         })
     }
 
-    /// Deletes a user. `owner` is that of its claim.
+    /// Deletes a user. `owner` is that of its claim. Its stopped routes stay stopped, and the others keep working.
     ///
     /// # Errors
-    /// `UNKNOWN_USER`, `USER_CLAIMED`.
+    /// `UNKNOWN_USER`, `USER_CLAIMED`; `WRONG_STATE` if it has stopped routes and the user table is full.
     pub fn delete_user<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a UserName,
         owner: Option<&'a str>,
+        routes: &'a dyn RouteOwners,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Alter, Resource::User(name.as_str()))?;
             for _ in 0..ATTEMPTS {
-                let user = self.stored_user(ctx, name).await?.ok_or_else(|| self.not_stored(name))?;
+                let user = self.stored_user(ctx, name).await?.filter(|user| !is_remnant(user));
+                let user = user.ok_or_else(|| self.not_stored(name))?;
                 check_owner(&user, owner)?;
-                if self.store_user(ctx, name, Some(&user), None).await? {
+                if self.keep_routes_stopped(ctx, &user, routes).await?
+                    && self.store_user(ctx, name, Some(&user), None).await?
+                {
                     return Ok(());
                 }
             }
@@ -249,15 +255,23 @@ impl Users {
         self.read_user_page(ctx, after).await
     }
 
+    /// The page has no remnants, and is empty only if it is the last.
     async fn read_user_page(
         &self,
         ctx: &RequestContext,
-        after: Option<UserName>,
+        mut after: Option<UserName>,
     ) -> Result<UserPage, RequestError> {
-        let (action, query) = ("list the users", ControlQuery::Users { after, unless_version: None });
-        match self.metadata.control_query(ctx, action, query).await? {
-            (ControlAnswer::Users(page), _) => Ok(page),
-            _ => Err(RequestError::unexpected_response(action)),
+        loop {
+            let (action, query) = ("list the users", ControlQuery::Users { after, unless_version: None });
+            let (ControlAnswer::Users(mut page), _) = self.metadata.control_query(ctx, action, query).await?
+            else {
+                return Err(RequestError::unexpected_response(action));
+            };
+            after = page.users.last().map(|user| user.name.clone());
+            page.users.retain(|user| !is_remnant(user));
+            if !page.more || !page.users.is_empty() {
+                return Ok(page);
+            }
         }
     }
 
@@ -348,11 +362,13 @@ fn overtaken(name: &UserName) -> RequestError {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use tidemill_types::user::{Grant, Quotas};
 
     use super::*;
     use crate::{
-        access::metrics::AccessMetrics,
+        access::{Owners, metrics::AccessMetrics},
         config::BrokerConfig,
         node::test_support::{TempPath, node, system, unreachable_quorum, without_grants},
     };
@@ -373,6 +389,18 @@ mod tests {
         UserSpec { name, identities: Vec::new(), grants: Vec::new(), quotas: Quotas::default(), claim: None }
     }
 
+    struct NoRoutes;
+
+    impl RouteOwners for NoRoutes {
+        fn with_stopped_routes<'a>(
+            &'a self,
+            _: &'a RequestContext,
+            _: &'a Owners,
+        ) -> BoxFuture<'a, Result<BTreeSet<String>, RequestError>> {
+            Box::pin(std::future::ready(Ok(BTreeSet::new())))
+        }
+    }
+
     /// The errors of applying, editing and deleting a user.
     async fn change_errors(users: &Users, ctx: &RequestContext, spec: &UserSpec) -> [ErrorCode; 3] {
         [
@@ -382,7 +410,7 @@ mod tests {
                 .unwrap_err()
                 .code(),
             users.edit_grants(ctx, &spec.name, None, &Vec::<Grant>::clear).await.unwrap_err().code(),
-            users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
+            users.delete_user(ctx, &spec.name, None, &NoRoutes).await.unwrap_err().code(),
         ]
     }
 

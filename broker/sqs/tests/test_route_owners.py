@@ -283,8 +283,35 @@ def test_a_revoked_reader_gets_nothing_through_any_route_and_is_reported_everywh
     # Setting a policy again restarts its routes.
     set_up_policy(host, host.admin)
     assert bodies(host.queue("expired").take(1)) == ["secret"]
+    host.cli("user alter @app --allow all:queue:@* --allow all:exchange:@*")
     host.cli("user delete @app --yes")
     wait_until("good health", lambda: "RoutesStopped" not in host.health())
+
+
+def test_a_stopped_route_stays_stopped_after_its_owner_is_deleted(server):
+    host = Host(server, "gone")
+    user = host.user("app")
+    set_up_binding(host, user)
+    set_up_retry(host, user)
+    host.cli("user alter @app --revoke all:exchange:@*")
+    # The second user has the same name, and its deletion removes only what stops no route.
+    for _ in range(2):
+        host.cli("user delete @app --yes")
+        host.user("app", "all:queue:@*")
+        assert host.routes("--stopped") == ["exchange events -> queue bound"]
+        with pytest.raises(AssertionError, match="reached no queue"):
+            host.cli("exchange publish @events secret")
+    why = host.api(host.admin, "GET", "bindings/gone/e/events/q/bound/~")["stopped"]
+    assert 'its owner "gone--app" lacked the grant read:exchange:gone--events, and was deleted' in why
+    assert "deleted." not in host.cli("user list")
+    with host.channel(host.admin) as channel:
+        channel.basic_publish(amqp.Message("expired", delivery_mode=2), "", "retry")
+        wait_until("the dead letter of the working route", lambda: take_all(channel, "retried"))
+
+    set_up_binding(host, host.admin)
+    host.cli("user delete @app --yes")
+    host.cli("exchange publish @events adopted")
+    assert bodies(host.queue("bound").take(1)) == ["adopted"]
 
 
 def test_a_route_under_rabbitmqs_permissions_stops_only_for_a_denial(server):
@@ -299,6 +326,8 @@ def test_a_route_under_rabbitmqs_permissions_stops_only_for_a_denial(server):
     assert bodies(host.queue("bound").take(1)) == ["delivered"]
     assert json.loads(host.cli("queue describe @bound -o json"))["dropped"] == 1
     host.cli("user delete @app --yes")
+    assert host.routes("--stopped") == ["exchange events -> queue bound"]
+    set_up_binding(host, host.admin)
 
 
 def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
@@ -351,7 +380,12 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
     warning = host.secure.run(*apply("all:queue:asked--retried").split()).stderr
     assert "1 of the routes that user declared has set up are stopped" in warning
     for user in ["asked--app", "declared"]:
-        assert f"deleting user {user} restarts 1 route" in host.secure.run("user", "delete", user).stderr
+        warning = host.warnings(f"user delete {user}")
+        assert f"1 of the routes that user {user} has set up are stopped" in warning
+        assert "restarts" not in warning
+    set_up_binding(host, host.admin)
+    set_up_retry(host, host.admin)
+    assert host.routes("--stopped") == []
 
 
 def test_a_policy_for_a_topic_outside_its_virtual_host_is_reported_as_stopped_without_its_author(server):
@@ -410,6 +444,7 @@ def test_a_route_that_completes_a_chain_warns_of_the_route_that_it_stops(server,
     host.cli("user alter @app --revoke read:exchange:@open --allow read:exchange:@source --allow write:exchange:@in")
     host.cli("exchange create @in --type fanout")
     assert_stops("exchange bind @in --exchange @source")
+    host.cli("exchange unbind @source --exchange @middle")
     host.cli("user delete @app")
 
 

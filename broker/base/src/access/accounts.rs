@@ -53,7 +53,7 @@ pub(super) struct Account {
 }
 
 /// [`credential::user_id`], as owners store it.
-fn user_id(user: &UserRecord) -> String {
+pub(crate) fn user_id(user: &UserRecord) -> String {
     format!("{:016x}", u64::from_be_bytes(credential::user_id(user)))
 }
 

@@ -48,11 +48,11 @@ pub mod test_users;
 mod user_pages;
 mod work;
 
-pub(crate) use self::audit::LineLimit;
 pub use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
     may_describe, permits, require_broker, require_caller,
 };
+pub(crate) use self::{accounts::user_id, audit::LineLimit, owner::remnant::is_remnant};
 pub use self::{
     authenticate::{Access, Credentials},
     bearer::NamedUser,
@@ -75,6 +75,7 @@ pub use self::{
         chain::{Flows, Place},
         need::{Need, Needs},
         owner_name,
+        remnant::remnant_of,
         rule::{Owners, Side, Stop},
     },
     quota::{ConnectionPermit, Quota},

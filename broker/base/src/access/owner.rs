@@ -3,6 +3,7 @@
 
 pub(super) mod chain;
 pub(super) mod need;
+pub(super) mod remnant;
 pub(super) mod rule;
 #[cfg(test)]
 mod tests;

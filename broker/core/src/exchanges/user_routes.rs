@@ -1,12 +1,16 @@
 //! Tells which routes of a user are stopped, and which ones a change of the user would stop or restart.
 
+use std::collections::BTreeSet;
+
 use futures::future::BoxFuture;
 use tidemill_broker_base::{
-    access::{Permission, RequestContext, Resource, Stop, authorize, owner_name},
+    access::{Owners, Permission, RequestContext, Resource, Stop, authorize, owner_name, remnant_of},
     api::UserChange,
     error::RequestError,
+    users::RouteOwners,
 };
 use tidemill_proto::v1::{self, RouteSummary};
+use tidemill_routing::Owner;
 use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials, UserName, UserRecord};
 
 use super::{Exchanges, stopped::add_route};
@@ -29,7 +33,34 @@ fn apply(change: UserChange, name: &UserName, users: &mut Vec<UserRecord>) {
     match (change, users.iter().position(|user| user.name == *name)) {
         (UserChange::Grants(grants), Some(at)) => users[at].grants = grants,
         (UserChange::Grants(grants), None) => users.push(new_user(name, grants)),
-        (UserChange::Deletion, _) => users.retain(|user| user.name != *name),
+        // A user without stopped routes leaves no remnant, which has the same effect.
+        (UserChange::Deletion, Some(at)) => users[at] = remnant_of(&users[at]),
+        (UserChange::Deletion, None) => {}
+    }
+}
+
+impl RouteOwners for Exchanges {
+    fn with_stopped_routes<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        owners: &'a Owners,
+    ) -> BoxFuture<'a, Result<BTreeSet<String>, RequestError>> {
+        Box::pin(async move {
+            self.metadata.refresh_metadata(ctx).await?;
+            let revision = self.metadata.mirror().table().last_change();
+            owners.forget_older_answers(revision);
+            let mut ids = BTreeSet::new();
+            self.visit_routes(&mut |table, route| {
+                // A route that is stopped because its owner was deleted needs no remnant.
+                if let Err(Stop::Lacks { .. } | Stop::Lacked { .. } | Stop::Unknown) =
+                    self.catalog.check_route_with(owners, table, route)
+                {
+                    ids.extend(route.owner().and_then(|owner| Owner::parse(owner).id).map(str::to_owned));
+                }
+            })
+            .await;
+            Ok(ids)
+        })
     }
 }
 

@@ -91,7 +91,8 @@ impl Users for UsersService {
 
     async fn delete_user(&self, request: Request<v1::DeleteUserRequest>) -> Reply<v1::DeleteUserResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.users().delete_user(&ctx, &UserName::new(&r.name)?, optional(r.owner).as_deref()).await?;
+            let (name, owner) = (UserName::new(&r.name)?, optional(r.owner));
+            broker.users().delete_user(&ctx, &name, owner.as_deref(), broker.exchanges().as_ref()).await?;
             Ok(v1::DeleteUserResponse {})
         })
         .await

@@ -110,7 +110,7 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a user and end its open requests. Its routes continue without an owner. On a terminal, this asks for confirmation.
+    /// Delete a user and end its open requests. Its working routes continue without an owner, and its stopped routes stay stopped. On a terminal, this asks for confirmation.
     Delete {
         /// User name.
         name: String,

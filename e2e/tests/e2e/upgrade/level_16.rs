@@ -85,7 +85,8 @@ fn check_new_rule(set: &Set<'_>) -> Result<()> {
     set.run("user alter @team --revoke all:exchange:@*")?;
     assert_eq!(routes(set, "--stopped")?, ["exchange @events -> queue @jobs", orphan]);
     set.run("user delete @team --yes")?;
-    assert_eq!(routes(set, "--stopped")?, [orphan]);
+    assert_eq!(routes(set, "--stopped")?, ["exchange @events -> queue @jobs", orphan]);
+    set.run("exchange bind @events --queue @jobs")?;
     set.run("exchange bind @events --queue @orphan")?;
     set.run("exchange publish @events message")?;
     assert_eq!(set.counts("@jobs")?, "accepted=2 available=2");

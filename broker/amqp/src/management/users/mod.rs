@@ -171,6 +171,7 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
-    call.broker.users().delete_user(call.ctx, &name(&input)?, None).await.map_err(user_error)?;
+    let routes = call.broker.exchanges().as_ref();
+    call.broker.users().delete_user(call.ctx, &name(&input)?, None, routes).await.map_err(user_error)?;
     Ok(Reply::no_content())
 }

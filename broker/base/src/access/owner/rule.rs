@@ -1,11 +1,15 @@
 //! Decides whether a route works, as a pure function of the users. `docs/protocol/exchanges.md` gives the reasons.
 
-use std::{collections::HashMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    fmt,
+    sync::Arc,
+};
 
 use tidemill_routing::{Basis, Owner, Terms};
 use tidemill_types::{ErrorCode, user::UserName};
 
-use super::{chain::Answers, need::Needs};
+use super::{chain::Answers, need::Needs, remnant::is_remnant};
 use crate::access::known_user::KnownUser;
 use crate::{
     access::administrator::stored_name,
@@ -32,6 +36,13 @@ pub enum Stop {
         /// The missing grant.
         grant: String,
     },
+    /// The owner lacked a grant that the route needs when it was deleted.
+    Lacked {
+        /// The owner's name.
+        user: String,
+        /// The missing grant.
+        grant: String,
+    },
 }
 
 impl fmt::Display for Stop {
@@ -40,6 +51,9 @@ impl fmt::Display for Stop {
             Self::Unknown => f.write_str("this broker has not read its owner's grants yet"),
             Self::Deleted { user } => write!(f, "its owner {} was deleted", quoted(user)),
             Self::Lacks { user, grant } => write!(f, "its owner {} lacks the grant {grant}", quoted(user)),
+            Self::Lacked { user, grant } => {
+                write!(f, "its owner {} lacked the grant {grant}, and was deleted", quoted(user))
+            }
         }
     }
 }
@@ -82,6 +96,8 @@ impl UserTable {
 #[derive(Default)]
 pub struct Owners {
     current: UserTable,
+    /// The remnants of deleted users in `current`, by their ID.
+    remnants: HashMap<Arc<str>, Arc<KnownUser>>,
     /// The users when the feature level reached 17.
     pub(in crate::access) at_upgrade: Arc<UserTable>,
     pub(super) answers: Answers,
@@ -96,7 +112,22 @@ fn require_setup(owner: Owner<'_>, user: Option<&KnownUser>, needs: Needs<'_>) -
 
 impl Owners {
     pub(in crate::access) fn new(current: UserTable, at_upgrade: Arc<UserTable>) -> Self {
-        Self { current, at_upgrade, answers: Answers::default() }
+        let remnants = current.users.values().filter(|(user, _)| is_remnant(user));
+        let remnants = remnants.map(|(user, id)| (id.clone(), user.clone())).collect();
+        Self { current, remnants, at_upgrade, answers: Answers::default() }
+    }
+
+    /// The version of the user table.
+    pub(crate) fn version(&self) -> u64 {
+        self.current.version
+    }
+
+    /// The names of the remnants that have none of these IDs.
+    pub(crate) fn remnants_except(&self, ids: &BTreeSet<String>) -> Vec<UserName> {
+        let others = self.remnants.iter().filter(|&(id, _)| !ids.contains(&**id));
+        let mut names: Vec<UserName> = others.map(|(_, remnant)| remnant.name.clone()).collect();
+        names.sort();
+        names
     }
 
     /// Whether a stored user has ever existed. No route can stop otherwise.
@@ -110,9 +141,18 @@ impl Owners {
         owner.id.is_some() && self.current.version >= owner.version && self.current.find(owner).is_none()
     }
 
-    /// Fails while the route would give its owner access that the owner has lost.
+    /// Fails while the route would give its owner access that the owner has lost. A remnant stands in for a deleted owner.
     pub fn check(&self, owner: &str, needs: Needs<'_>, reaches: Reaches<'_>) -> Result<(), Stop> {
-        self.with_user(owner, |owner, user| self.decide(owner, user, needs, reaches))
+        self.with_user(owner, |owner, user| {
+            if user.is_some() {
+                return self.decide(owner, user, needs, reaches);
+            }
+            let remnant = owner.id.and_then(|id| self.remnants.get(id)).map(|remnant| &**remnant);
+            match self.decide(owner, remnant, needs, reaches) {
+                Err(Stop::Lacks { user, grant }) => Err(Stop::Lacked { user, grant }),
+                decided => decided,
+            }
+        })
     }
 
     /// Fails unless the owner exists and has all these grants.
@@ -169,7 +209,7 @@ impl Owners {
             if let Some(lost) = end.iter().find(|need| need.is_lost(basis, user))
                 && reaches(owner, user, side)
             {
-                return Err(Stop::Lacks { user: user.name.to_string(), grant: lost.grant() });
+                return Err(Stop::Lacks { user: stored_name(owner.user).to_owned(), grant: lost.grant() });
             }
         }
         Ok(())

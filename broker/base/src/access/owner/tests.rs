@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use tidemill_routing::Owner;
 use tidemill_types::{
@@ -12,6 +12,7 @@ use tidemill_types::{
 use super::{
     chain::{Flows, Place},
     need::{Need, Needs},
+    remnant::{is_remnant, remnant_of},
     rule::{Owners, Side, Stop, UserTable},
 };
 use crate::access::{Permission, Resource, user_pages::table_of};
@@ -19,6 +20,8 @@ use crate::access::{Permission, Resource, user_pages::table_of};
 /// Stands for RabbitMQ's permission `.*` among the grants.
 const RABBITMQ: &str = "rabbitmq";
 const DELETED: &str = "deleted";
+/// Before the grants, it replaces `app` with its remnant.
+const REMNANT: &str = "remnant";
 const ALL: &str = "all:exchange:* all:queue:*";
 
 /// The users for a list of grants of `app`. Those after `|` belong to the user `*`, and `new` makes `app` a later user.
@@ -46,6 +49,7 @@ fn users(version: u64, text: &str) -> UserTable {
     };
     let (own, everyone) = text.split_once('|').unwrap_or((text, ""));
     let app = (text != DELETED).then(|| user("app", own));
+    let app = app.map(|app| if text.starts_with(REMNANT) { remnant_of(&app) } else { app });
     table_of(version, app.into_iter().chain([user("*", everyone)]).collect(), &std::sync::Arc::default())
 }
 
@@ -163,6 +167,39 @@ fn deleting_a_user_stops_nothing_and_a_later_user_with_its_name_is_not_the_owner
 }
 
 #[test]
+fn a_remnant_keeps_exactly_the_stopped_routes_stopped() {
+    check_table(&[
+        ("x>q a>b", ALL, "remnant all:queue:*", "x>q"),
+        ("x>q a>b", ALL, "remnant all:exchange:x", "x>q"),
+        ("x1>x2 x2=q", ALL, "remnant read:queue:q", "x1>x2"),
+        ("x>q a>b", RABBITMQ, "remnant rabbitmq deny:read:exchange:x", "x>q"),
+        ("x>q a>b", RABBITMQ, "remnant rabbitmq | deny:read:exchange:*", "x>q"),
+    ]);
+    let owners = Owners::new(users(2, "remnant read:queue:q"), Arc::default());
+    let routes = Routes::set_up("x>q", ALL, true);
+    let why = routes.check(&owners, 0).unwrap_err().to_string();
+    assert_eq!(why, "its owner \"app\" lacked the grant read:exchange:x, and was deleted");
+    let owner = &routes.0[0].2;
+    assert!(owners.is_deleted(owner));
+    assert_eq!(owners.check_grants(owner, Needs::default()), Err(Stop::Deleted { user: "app".to_owned() }));
+
+    let stopped = BTreeSet::from([Owner::parse(owner).id.unwrap().to_owned()]);
+    assert_eq!(owners.remnants_except(&stopped).len(), 0);
+    assert_eq!(owners.remnants_except(&BTreeSet::new()).len(), 1);
+}
+
+#[test]
+fn a_remnant_is_a_valid_record_that_no_user_can_imitate() {
+    let table = users(1, ALL);
+    let (user, _) = &table.users["app"];
+    let remnant = remnant_of(user);
+    assert_eq!(remnant.check(), Ok(()));
+    assert!(is_remnant(&remnant));
+    assert!(!is_remnant(user));
+    assert!(!is_remnant(&UserRecord { signing_key: Secret([7; 32]), ..remnant }));
+}
+
+#[test]
 fn no_chain_of_routes_gives_lost_access() {
     let blind = "read:queue:a manage:queue:b all:queue:c";
     check_table(&[
@@ -213,6 +250,7 @@ fn an_upgrade_restarts_no_route() {
         (RABBITMQ, "", "", true),
         (ALL, "", ALL, false),
         (ALL, "", DELETED, false),
+        (ALL, "", REMNANT, true),
         (ALL, ALL, DELETED, false),
         (ALL, ALL, "", false),
         (ALL, ALL, "read:queue:q", true),
