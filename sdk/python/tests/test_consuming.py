@@ -19,11 +19,13 @@ from tidemill.v1.messages_pb2 import PartitionAssignment, PartitionDelivery
 
 
 class TurnsTest(unittest.TestCase):
-    def turns(self, *deliveries, count=CHUNK):
+    def turns(self, *deliveries, count=CHUNK, backlog=0):
         """Return the offsets that each turn gets, and the gaps between them."""
         assignment, turns = Assignment(PartitionAssignment(), lambda *_: None, transforms=True, seeks=False), []
-        for fields in deliveries:
+        for number, fields in enumerate(deliveries, 1):
             assignment.receive(PartitionDelivery(**fields), [])
+            if number == backlog:
+                assignment.end_backlog()
         while assignment.has_work():
             if gap := assignment.decode(count):
                 turns.append("gap")
@@ -37,6 +39,9 @@ class TurnsTest(unittest.TestCase):
         deliveries = [delivery(1, offset, bytes(CHUNK_BYTES // 3 - 100)) for offset in range(7)]
         self.assertEqual(self.turns(*deliveries), [[0, 1, 2], [3, 4, 5], [6]])
         self.assertEqual(self.turns(deliveries[0], delivery(1, 1, b"a", b"b"), count=2), [[0, 1], [2]])
+
+    def test_new_records_share_no_turn_with_the_backlog(self):
+        self.assertEqual(self.turns(*(delivery(1, offset, b"a") for offset in range(4)), backlog=2), [[0, 1], [2, 3]])
 
     def test_a_gap_a_dead_letter_and_an_isolated_record_wait_for_the_earlier_records(self):
         first = delivery(1, 0, b"a")

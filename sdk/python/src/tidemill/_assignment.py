@@ -94,6 +94,8 @@ class Assignment:
         """Whether no delivery has followed the seek yet, and whether this stream has yet to send it."""
         self._changed, self._grant = changed, raw.grant
         self._queued: deque[_Delivery] = deque()
+        self._backlog_ended = False
+        """Whether no delivery has been queued since `end_backlog`."""
         self._opened: deque[tuple[int, float]] = deque()
         self._decoding: Iterator[Row] | None = None
         self._rewinds = 0
@@ -115,7 +117,14 @@ class Assignment:
         if delivery.rewinds >= self._rewinds and not self.over.is_set():
             self.isolated = delivery.isolated
             self._seeking = False
-            self._queued.append(_Delivery(self.topic, self.partition, delivery, first))
+            self._queued.append(own := _Delivery(self.topic, self.partition, delivery, first))
+            if self._backlog_ended:
+                own.can_join = self._backlog_ended = False
+
+    def end_backlog(self) -> int:
+        """Return the end of what has arrived. Later deliveries share no turn with it."""
+        self._backlog_ended = True
+        return self.received
 
     def has_work(self) -> bool:
         """Return whether there is something to decode or to handle."""

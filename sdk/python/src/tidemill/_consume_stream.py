@@ -140,7 +140,7 @@ class ConsumeStream:
                 assignment.receive(delivery, batches[index] if index < len(batches) else [])
                 changed[assignment] = None
         if response.caught_up:
-            self._backlog = {assignment: assignment.received for assignment in assignments.values()}
+            self._backlog = {assignment: assignment.end_backlog() for assignment in assignments.values()}
             self.caught_up.set()
         self._tally.add("published", response.committed_outputs)
         self._tally.add("dead_letters", response.committed_dead_letters)
