@@ -26,7 +26,7 @@ const HEADS: [&str; 4] = ["NAME", "PARTITIONS", "QUEUES", "STORED"];
 /// Below `tidemill tenant`.
 #[derive(Debug, Subcommand)]
 pub enum TenantCommand {
-    /// Create a tenant, or change its names and limits. A limit that you leave out stays as it is, and a new tenant has none.
+    /// Create a tenant, or change its names and limits. What you leave out stays as it is, and a new tenant has no limits.
     Set(SetArgs),
     /// List the tenants with their use and limits.
     List(OutputArgs),
@@ -53,8 +53,9 @@ pub enum TenantCommand {
 pub struct SetArgs {
     /// Tenant name: 1 to 63 letters, digits and '.', '_' or '-'.
     name: String,
-    /// Name of its topics and queues, or a prefix that ends in *. Comma-separated or repeated.
-    #[arg(long = "names", value_name = "PATTERN", value_delimiter = ',', required = true)]
+    /// Name of its topics and queues, or a prefix that ends in *. Comma-separated or repeated. They replace its
+    /// current names, and a new tenant needs one. [default: unchanged]
+    #[arg(long = "names", value_name = "PATTERN", value_delimiter = ',')]
     names: Vec<String>,
     /// Name or prefix of the users whose queues with generated names count as its own. Comma-separated or repeated. An
     /// empty value removes all. [default: unchanged]
@@ -79,10 +80,15 @@ impl SetArgs {
         } else {
             self.users.into_iter().filter(|user| !user.is_empty()).collect()
         };
+        let (topics, queues) = if self.names.is_empty() {
+            (current.topics, current.queues)
+        } else {
+            (self.names.clone(), self.names)
+        };
         v1::Tenant {
             name: self.name,
-            topics: self.names.clone(),
-            queues: self.names,
+            topics,
+            queues,
             users,
             max_partitions: self.max_partitions.map_or(current.max_partitions, |limit| limit.0),
             max_queues: self.max_queues.map_or(current.max_queues, |limit| limit.0),
@@ -137,6 +143,9 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
         TenantCommand::Set(args) => {
             let name = args.name.clone();
             let current = find_and_warn_if_managed(&name).await?;
+            if current.is_none() && args.names.is_empty() {
+                return Err(CliError::usage(format!("set tenant {name}"), "a new tenant needs --names"));
+            }
             let tenant = args.applied_to(current.unwrap_or_default());
             Names::Topics.warn(&tenant.topics);
             Names::Users.warn(&tenant.users);

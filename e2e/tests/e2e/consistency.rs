@@ -231,13 +231,16 @@ fn patterns_and_settings_that_do_nothing_are_reported() -> Result<()> {
 fn tenant_set_keeps_what_it_is_not_given() -> Result<()> {
     let mut cluster = start()?;
     let set = |flags: &str| -> Result<Value> {
-        stdout(&cluster, &format!("tenant set shop --names shop-* {flags}"))?;
+        stdout(&cluster, &format!("tenant set shop {flags}"))?;
         let tenants = json(&cluster, "tenant list")?;
+        assert_eq!([&tenants[0]["topics"][0], &tenants[0]["queues"][0]], ["shop-*"; 2]);
         let (limits, users) = (&tenants[0]["limits"], &tenants[0]["users"]);
         Ok(serde_json::json!([limits["partitions"], limits["queues"], limits["storedBytes"], users]))
     };
+    let nameless = cli(&cluster, "tenant set shop --max-queues 3", "")?;
+    ensure!(nameless.code == Some(2) && nameless.stderr.contains("--names"), "{nameless:?}");
     assert_eq!(
-        set("--users app --max-partitions 2 --max-queues 3")?,
+        set("--names shop-* --users app --max-partitions 2 --max-queues 3")?,
         serde_json::json!([2, 3, null, ["app"]])
     );
     assert_eq!(set("--max-stored-bytes 1KiB")?, serde_json::json!([2, 3, 1024, ["app"]]));
