@@ -78,7 +78,7 @@ pub enum GroupCommand {
         #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to")]
         shift_by: Option<i64>,
         /// Leave a partition as it is if the reset would move it forward, so that no unprocessed record is skipped. A reset
-        /// to a time does that without this flag.
+        /// of an existing group to a time does that without this flag.
         #[arg(long)]
         rewind_only: bool,
         /// Let a reset to a time also move partitions forward, past records that the group has not processed.
@@ -199,7 +199,8 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
                     None => shift::plan(&client, &name, &topics, &partitions, shift_by.unwrap_or(0)).await?,
                 };
                 let is_time = matches!(to, ResetTo::Timestamp(_));
-                let rewind_only = rewind_only || (is_time && !allow_skip);
+                let rewind_only =
+                    rewind_only || (is_time && !allow_skip && !reset::is_new(&client, &name).await);
                 reset::run(
                     &client,
                     &name,

@@ -65,6 +65,11 @@ pub(super) async fn run(
     }
 }
 
+/// Whether the group is known not to exist, so that it has no position to lose. The reset itself reports any other failure.
+pub(super) async fn is_new(client: &Client, name: &str) -> bool {
+    client.groups().describe(name).await.is_err_and(|error| error.code == Some(ErrorCode::UnknownGroup))
+}
+
 /// Rewords the error of a reset if the group is a queue.
 pub(super) async fn explain(client: &Client, name: &str, mut error: CliError) -> CliError {
     if error.code == ErrorCode::UnknownGroup.wire() || error.code == ErrorCode::Unsupported.wire() {

@@ -44,6 +44,9 @@ fn a_reset_counts_the_records_that_it_skips_and_a_rewind_skips_none() -> Result<
     let to_time = "group reset g --to 2100-01-01 --execute";
     ensure!(cli(to_time)?.stderr.contains("--allow-skip moves them, which skips 15 records"));
     assert_eq!(committed()?, [Some(5); 3]);
+    // A new group has no position to lose.
+    cli("group reset fresh --topic t --to 2100-01-01 --execute")?;
+    assert_eq!(column("group reset fresh --to 0", "from")?, [Some(10); 3]);
     // A manifest's reset to a time rewinds, and skips nothing either.
     let declare = |year: u32| -> Result<Vec<Option<i64>>> {
         let manifest = format!(
