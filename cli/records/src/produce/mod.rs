@@ -226,9 +226,10 @@ async fn produce(
         }
         drop(progress);
         if !global.quiet {
-            let (n, took) = (count(producer.counters().acked), span(begin.elapsed()));
+            let acked = producer.counters().acked;
+            let (n, s, took) = (count(acked), if acked == 1 { "" } else { "s" }, span(begin.elapsed()));
             output::note(&format!(
-                "{n} records committed to {} in {took} ({} read)",
+                "{n} record{s} committed to {} in {took} ({} read)",
                 args.topic,
                 bytes(pump.bytes)
             ));
